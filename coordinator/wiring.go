@@ -165,7 +165,7 @@ func (c *Coordinator) wireRunners() {
 	c.inboxes = &inbox.Service{Store: c.node}
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version, KeepAlive: c.cfg.KeepAlive.D()}
 	c.guard = &usage.Guard{Store: c.node, Links: c.links, Collector: c.collector, Live: c.router.LiveWorkspace}
-	c.scrapes = &scrape.Runners{Store: c.node, Links: c.links, Logger: c.logger}
+	c.scrapes = &scrape.Runners{Store: c.node, Links: c.links, Logger: c.logger, Name: c.cfg.Name, Lone: c.node.Lone}
 	wireImages(c)
 	c.dataBackups = &backup.Service{Store: c.node, Links: c.links, Grants: c.grants, Kinds: map[string]backup.Kind{
 		skerryv1.CopyWorkspace: replication.Backups{Mover: c.mover, Restorer: c.restorer},

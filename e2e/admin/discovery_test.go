@@ -79,11 +79,43 @@ func TestPrometheusFollowsTheLeader(t *testing.T) {
 	p.Await(`sum(skerry_coordinator_runners{state="up"})`, 1)
 	p.Await(`sum(skerry_runner_attached)`, 1)
 	p.Await(`sum(up)`, 3)
-	p.Await(`count(count_over_time(up[1h]))`, 4)
+	p.Await(`count(count by (instance) (count_over_time(up[1h])))`, 4)
 
 	// The last coordinator still responds for itself.
 	c.daemons["c3"].Kill()
 	p.Await(`sum(up)`, 1)
 	p.Await(`sum(skerry_raft_leader)`, 0)
 	p.Await(`ALERTS{alertname="SkerryNoLeader",cluster="main"}`, 1)
+}
+
+func TestPrometheusSurvivesTheLossOfAnyCoordinator(t *testing.T) {
+	t.Parallel()
+	for role, lost := range map[string]string{"leader": "c1", "follower": "c2"} {
+		t.Run(role, func(t *testing.T) {
+			t.Parallel()
+			c := newTrio(t)
+			listed := promtest.Cluster{Endpoint: c.endpoints[lost], Second: c.endpoints[map[string]string{"c1": "c2", "c2": "c1"}[lost]], Third: c.endpoints["c3"],
+				Token: c.skerry("token", "create", "--metrics", "prometheus"), CAFile: c.caFile()}
+			p := promtest.Start(t, listed)
+			p.Await(`sum(up)`, 4)
+			p.Await(`min(skerry_raft_members{state="voter"})`, 3)
+			p.Await(`count(up)`, 4)
+
+			c.daemons[lost].Kill()
+			restarted := promtest.Start(t, listed)
+			for _, p := range []*promtest.Server{p, restarted} {
+				p.Await(`up{instance="`+lost+`"}`, 0)
+				p.Await(`count(timestamp(skerry_runner_attached) > 2 + scalar(min_over_time(timestamp(up{instance="`+lost+`"} == 0)[10m:1s])))`, 1)
+				p.Await(`sum(up)`, 3)
+				p.Await(`count(count_over_time(skerry_runner_attached[1h]))`, 1)
+				p.Await(`count(ALERTS{alertname="SkerryTargetDown"})`, 1)
+			}
+		})
+	}
+}
+
+func TestPrometheusAlertsWithoutTargets(t *testing.T) {
+	t.Parallel()
+	p := promtest.Start(t, promtest.Cluster{Endpoint: "http://" + devtest.FreePort(t), Token: "unused"})
+	p.Await(`ALERTS{alertname="SkerryNoTargets"}`, 1)
 }

@@ -336,13 +336,26 @@ groups:
   - name: skerry-daemons
     rules:
       - alert: SkerryTargetDown
-        expr: up{job=~"skerry-.*"} == 0
+        # A coordinator that is down leaves its last list of runners behind, with its name in scraped_via.
+        expr: >-
+          max without (scraped_via) (up{job=~"skerry-.*"}
+          unless on (cluster, scraped_via) label_replace(up{job="skerry-coordinator"} == 0, "scraped_via", "$1", "instance", "(.*)")) == 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} {{ $labels.instance }} does not answer"
           description: Its metrics can't be read. It does not run, or the network between is broken.
           runbook: docs/operate/alerts.md#skerrytargetdown
+      - alert: SkerryNoTargets
+        expr: >-
+          absent(up{job="skerry-coordinator"})
+          or (sum by (cluster) (skerry_coordinator_runners) > 0 unless on (cluster) up{job="skerry-runner"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus discovers no coordinators, or no runners
+          description: The other alerts cannot fire for daemons that are not scraped.
+          runbook: docs/operate/alerts.md#skerrynotargets
       - alert: SkerryPanics
         # Older coordinators have only the second metric.
         expr: increase(skerry_recovered_panics_total[1h]) > 0 or increase(skerry_coordinator_panics_total[1h]) > 0

@@ -134,6 +134,9 @@ tests:
   - name: elections without end
     interval: 1m
     input_series:
+      # Another cluster's coordinator keeps SkerryNoTargets out of the tests that have no target.
+      - &scraped {series: 'up{cluster="other", instance="c", job="skerry-coordinator"}', values: '1x600'}
+      - &leading {series: 'skerry_raft_leader{cluster="other", instance="c", job="skerry-coordinator"}', values: '1x600'}
       - {series: 'skerry_raft_term{cluster="m", instance="c1", job="skerry-coordinator"}', values: '2x30 2+1x29'}
       - {series: 'skerry_raft_term{cluster="m", instance="c2", job="skerry-coordinator"}', values: '2x30 2+1x29'}
       - {series: 'skerry_raft_term{cluster="m", instance="c3", job="skerry-coordinator"}', values: '2x30 2+1x29'}
@@ -149,6 +152,8 @@ tests:
   - name: a disk stalls
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_raft_stalled{cluster="m", instance="c1", job="skerry-coordinator"}', values: '0x30 1 0x28'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -162,6 +167,8 @@ tests:
   - name: a voter's disk fills up and is freed
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_raft_disk_unwritable{cluster="m", instance="c1", job="skerry-coordinator"}', values: '0x30'}
       - {series: 'skerry_raft_disk_unwritable{cluster="m", instance="c2", job="skerry-coordinator"}', values: '0x9 1x9 0x10'}
     promql_expr_test:
@@ -179,6 +186,8 @@ tests:
   - name: a coordinator's disk is nearly full
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_coordinator_disk_free_bytes{cluster="m", instance="c1", job="skerry-coordinator"}', values: '3000000000x20 2000000000x39'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -192,6 +201,8 @@ tests:
   - name: commits are slow
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_raft_commit_duration_seconds_count{cluster="m", instance="c1", job="skerry-coordinator"}', values: '0+600x60'}
       - {series: 'skerry_raft_commit_duration_seconds_bucket{le="0.05", cluster="m", instance="c1", job="skerry-coordinator"}', values: '0+500x60'}
       - {series: 'skerry_raft_commit_duration_seconds_bucket{le="1", cluster="m", instance="c1", job="skerry-coordinator"}', values: '0+600x60'}
@@ -208,6 +219,8 @@ tests:
   - name: calls fail inside
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_coordinator_rpc_duration_seconds_count{code="ok", method="A/B", cluster="m", instance="c1", job="skerry-coordinator"}', values: '0+60x60'}
       - {series: 'skerry_coordinator_rpc_duration_seconds_count{code="internal", method="A/B", cluster="m", instance="c2", job="skerry-coordinator"}', values: '0+10x60'}
     promql_expr_test:
@@ -222,6 +235,8 @@ tests:
   - name: a handler panics
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_coordinator_panics_total{cluster="m", instance="c1", job="skerry-coordinator"}', values: '0x30 1x29'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -235,6 +250,8 @@ tests:
   - name: both daemons recover from panics
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_recovered_panics_total{cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
       - {series: 'skerry_recovered_panics_total{cluster="m", instance="c1", job="skerry-coordinator"}', values: '0x30 1x29'}
       - {series: 'skerry_coordinator_panics_total{cluster="m", instance="c1", job="skerry-coordinator"}', values: '0x30 1x29'}
@@ -250,6 +267,9 @@ tests:
   - name: runners are down
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
+      - {series: 'up{cluster="m", instance="r1", job="skerry-runner"}', values: '1x60'}
       - {series: 'skerry_coordinator_runners{state="down", cluster="m", instance="c1", job="skerry-coordinator"}', values: '0x30 2x29'}
       - {series: 'skerry_coordinator_runners{state="down", cluster="m", instance="c2", job="skerry-coordinator"}', values: '0x60'}
     promql_expr_test:
@@ -264,6 +284,8 @@ tests:
   - name: a runner finds no coordinator
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_attached{cluster="m", instance="r1", job="skerry-runner"}', values: '1x30 0x29'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -277,6 +299,8 @@ tests:
   - name: a queue grows
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_slots{cluster="m", instance="r1", job="skerry-runner"}', values: '4x60'}
       - {series: 'skerry_runner_executions_running{cluster="m", instance="r1", job="skerry-runner"}', values: '4x60'}
       - {series: 'skerry_runner_executions_queued{cluster="m", instance="r1", job="skerry-runner"}', values: '0x10 0+1x49'}
@@ -292,6 +316,8 @@ tests:
   - name: a queue grows that waits for a workspace and not for slots
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_slots{cluster="m", instance="r1", job="skerry-runner"}', values: '4x60'}
       - {series: 'skerry_runner_executions_running{cluster="m", instance="r1", job="skerry-runner"}', values: '1x60'}
       - {series: 'skerry_runner_executions_queued{cluster="m", instance="r1", job="skerry-runner"}', values: '0x10 0+1x49'}
@@ -303,6 +329,8 @@ tests:
   - name: executions are lost or do not start
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_executions_total{state="unknown", verdict="lost", cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
       - {series: 'skerry_runner_executions_total{state="failed", verdict="start_failed", cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 3x29'}
     promql_expr_test:
@@ -317,6 +345,8 @@ tests:
   - name: a missing program is the task's fault, and a sandbox that cannot start is the host's
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_executions_total{state="failed", verdict="start_failed", cluster="m", instance="r1", job="skerry-runner"}', values: '0x10 5x19 6x29'}
       - {series: 'skerry_runner_execution_faults_total{verdict="start_failed", cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
     promql_expr_test:
@@ -331,6 +361,8 @@ tests:
   - name: a commit fails
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_commit_failures_total{cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -344,6 +376,8 @@ tests:
   - name: a workspace stays stuck
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_workspaces_stuck{cluster="m", instance="r1", job="skerry-runner"}', values: '0x10 1x2 0x10 2x20'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -357,6 +391,8 @@ tests:
   - name: a disk is nearly full
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_store_disk_free_bytes{cluster="m", instance="r1", job="skerry-runner"}', values: '1000000000x60'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -370,6 +406,8 @@ tests:
   - name: a disk gets full fast
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_store_disk_free_bytes{cluster="m", instance="r1", job="skerry-runner"}', values: '90000000000x20 90000000000-1000000000x39'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -383,6 +421,8 @@ tests:
   - name: a store has no room
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_store_refused_total{cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 4x29'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -396,6 +436,8 @@ tests:
   - name: a store is damaged
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_store_damaged_records_total{cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -409,6 +451,8 @@ tests:
   - name: a file changed behind its time stamps
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_cache_mismatches_total{cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -422,6 +466,8 @@ tests:
   - name: garbage stays
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_store_collections_total{result="error", cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -435,6 +481,8 @@ tests:
   - name: transfers fail
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_transfers_ended_total{state="failed", cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
       - {series: 'skerry_transfers_ended_total{state="partial", cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
       - {series: 'skerry_transfers_ended_total{state="unknown", cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
@@ -450,6 +498,8 @@ tests:
   - name: transfers are cancelled, which is no fault
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_transfers_ended_total{state="cancelled", cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -459,6 +509,8 @@ tests:
   - name: replication does not get on
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_coordinator_replicas_behind{cluster="m", instance="c1", job="skerry-coordinator"}', values: '3x90'}
       - {series: 'skerry_coordinator_replications_total{result="error", cluster="m", instance="c1", job="skerry-coordinator"}', values: '0+6x90'}
     promql_expr_test:
@@ -473,6 +525,8 @@ tests:
   - name: damage and a restore that stay, and damage that is repaired
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_store_damaged_objects{cluster="m", instance="r1", job="skerry-runner"}', values: '2x30'}
       - {series: 'skerry_runner_store_damaged_objects{cluster="m", instance="r2", job="skerry-runner"}', values: '1x2 0x28'}
       - {series: 'skerry_coordinator_restores_blocked{cluster="m", instance="c1", job="skerry-coordinator"}', values: '1x30'}
@@ -489,6 +543,8 @@ tests:
   - name: a runner's disk fails and is repaired
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_disk_failed{cluster="m", instance="r1", job="skerry-runnerd"}', values: '0 0 1 0x20'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -502,6 +558,8 @@ tests:
   - name: a cleaner deletes unpacked files
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_image_damaged_trees_total{cluster="m", instance="r1", job="skerry-runnerd"}', values: '0 0 3x90'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -515,6 +573,8 @@ tests:
   - name: replication that lags but succeeds
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_coordinator_replicas_behind{cluster="m", instance="c1", job="skerry-coordinator"}', values: '3x90'}
       - {series: 'skerry_coordinator_replications_total{result="error", cluster="m", instance="c1", job="skerry-coordinator"}', values: '5x90'}
     promql_expr_test:
@@ -525,6 +585,8 @@ tests:
   - name: a daemon starts again and again
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'process_start_time_seconds{cluster="m", instance="r1", job="skerry-runner"}', values: '100x10 1000x10 2000x10 3000x29'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -538,6 +600,8 @@ tests:
   - name: a certificate is not renewed
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_certificate_expires_timestamp_seconds{certificate="runner", cluster="m", instance="r1", job="skerry-runner"}', values: '14400x60'}
       - {series: 'skerry_certificate_expires_timestamp_seconds{certificate="coordinator", cluster="m", instance="c1", job="skerry-coordinator"}', values: '86400x60'}
     alert_rule_test:
@@ -558,6 +622,8 @@ tests:
   - name: the operator's certificates end
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_certificate_expires_timestamp_seconds{certificate="api", cluster="m", instance="c1", job="skerry-coordinator"}', values: '1000000x60'}
       - {series: 'skerry_certificate_expires_timestamp_seconds{certificate="authority", cluster="m", instance="c1", job="skerry-coordinator"}', values: '15000000x60'}
     promql_expr_test:
@@ -569,6 +635,8 @@ tests:
   - name: a device is withdrawn, and a drained one is no fault
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_npu_devices{state="withdrawn", cluster="m", instance="r1", job="skerry-runner"}', values: '1x30'}
       - {series: 'skerry_npu_devices{state="withdrawn", cluster="m", instance="r2", job="skerry-runner"}', values: '0x30'}
       - {series: 'skerry_npu_devices{state="drained", cluster="m", instance="r2", job="skerry-runner"}', values: '1x30'}
@@ -584,6 +652,8 @@ tests:
   - name: a device is quarantined, and a busy one is no fault
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_npu_devices{state="quarantined", cluster="m", instance="r1", job="skerry-runner"}', values: '1x30'}
       - {series: 'skerry_npu_devices{state="quarantined", cluster="m", instance="r2", job="skerry-runner"}', values: '0x30'}
       - {series: 'skerry_npu_devices{state="busy", cluster="m", instance="r2", job="skerry-runner"}', values: '1x30'}
@@ -599,6 +669,8 @@ tests:
   - name: one device is hot
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_npu_temperature_celsius{device="a0", cluster="m", instance="r1", job="skerry-runner"}', values: '92x30'}
       - {series: 'skerry_npu_temperature_celsius{device="a1", cluster="m", instance="r1", job="skerry-runner"}', values: '80x30'}
     promql_expr_test:
@@ -613,6 +685,8 @@ tests:
   - name: one leased device is idle, one works in bursts, and one is free
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_npu_held{device="a0", cluster="m", instance="r1", job="skerry-runner"}', values: '1x90'}
       - {series: 'skerry_npu_utilization_ratio{device="a0", cluster="m", instance="r1", job="skerry-runner"}', values: '0x90'}
       - {series: 'skerry_npu_held{device="a1", cluster="m", instance="r1", job="skerry-runner"}', values: '1x90'}
@@ -630,6 +704,8 @@ tests:
   - name: a scan fails for changing reasons
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_npu_scan_failed{driver="ascend", reason="a", cluster="m", instance="r1", job="skerry-runner"}', values: '1x3 stale'}
       - {series: 'skerry_npu_scan_failed{driver="ascend", reason="b", cluster="m", instance="r1", job="skerry-runner"}', values: '_x4 1x20'}
     promql_expr_test:
@@ -644,6 +720,8 @@ tests:
   - name: a request waits long for devices
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_npu_longest_wait_seconds{cluster="m", instance="r1", job="skerry-runner"}', values: '0+60x90'}
       - {series: 'skerry_npu_longest_wait_seconds{cluster="m", instance="r2", job="skerry-runner"}', values: '120x90'}
     promql_expr_test:
@@ -658,6 +736,8 @@ tests:
   - name: images lack replicas in one cluster, and get them in another
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_coordinator_image_replicas_behind{cluster="m", instance="c1", job="skerry-coordinator"}', values: '2x70'}
       - {series: 'skerry_coordinator_image_replicas_behind{cluster="n", instance="c2", job="skerry-coordinator"}', values: '2x30 0x5 1x35'}
     promql_expr_test:
@@ -669,6 +749,8 @@ tests:
   - name: an instance is lost, and others time out
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_instance_stops_total{cause="lost", cluster="m", instance="r1", job="skerry-runner"}', values: '0x5 1x10'}
       - {series: 'skerry_runner_instance_stops_total{cause="timeout", cluster="m", instance="r2", job="skerry-runner"}', values: '0+1x15'}
     promql_expr_test:
@@ -680,6 +762,8 @@ tests:
   - name: faults hit a large share on one runner, a small share on another, and a single instance on a third
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_coordinator_instances_total{runner="r1", cluster="m", instance="c1"}', values: '0+10x15'}
       - {series: 'skerry_coordinator_instance_faults_total{runner="r1", cause="host_memory", cluster="m", instance="c1"}', values: '0+1x15'}
       - {series: 'skerry_coordinator_instances_total{runner="r2", cluster="m", instance="c1"}', values: '0+1000x15'}
@@ -695,6 +779,8 @@ tests:
   - name: one runner is nearly full of instances, one has stopped ones, and one allows none
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_instances{state="running", cluster="m", instance="r1", job="skerry-runner"}', values: '80x40'}
       - {series: 'skerry_runner_instances{state="paused", cluster="m", instance="r1", job="skerry-runner"}', values: '11x40'}
       - {series: 'skerry_runner_instances_limit{cluster="m", instance="r1", job="skerry-runner"}', values: '100x40'}
@@ -712,6 +798,8 @@ tests:
   - name: pulls fail on one runner, and mostly work on another
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_image_pulls_total{result="error", cluster="m", instance="r1", job="skerry-runner"}', values: '0+1x40'}
       - {series: 'skerry_runner_image_pulls_total{result="ok", cluster="m", instance="r1", job="skerry-runner"}', values: '0x40'}
       - {series: 'skerry_runner_image_pulls_total{result="error", cluster="m", instance="r2", job="skerry-runner"}', values: '0+1x40'}
@@ -725,6 +813,8 @@ tests:
   - name: servers in instances take no slots
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_executions_queued{cluster="m", instance="r1", job="skerry-runner"}', values: '0+1x40'}
       - {series: 'skerry_runner_executions_running{cluster="m", instance="r1", job="skerry-runner"}', values: '100x40'}
       - {series: 'skerry_runner_executions_without_slot{cluster="m", instance="r1", job="skerry-runner"}', values: '92x40'}
@@ -742,6 +832,8 @@ tests:
   - name: conda fails, and pip mostly works
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_runner_environment_changes_total{manager="conda", state="failed", cluster="m", instance="r1", job="skerry-runner"}', values: '0+1x40'}
       - {series: 'skerry_runner_environment_changes_total{manager="conda", state="ready", cluster="m", instance="r1", job="skerry-runner"}', values: '0x40'}
       - {series: 'skerry_runner_environment_changes_total{manager="pip", state="failed", cluster="m", instance="r1", job="skerry-runner"}', values: '0+1x40'}
@@ -758,6 +850,8 @@ tests:
   - name: snapshots stop in one cluster, are current in another, and are disabled in a third
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_coordinator_snapshot_last_timestamp_seconds{cluster="m", instance="c1", job="skerry-coordinator"}', values: '0x90'}
       - {series: 'skerry_coordinator_snapshot_interval_seconds{cluster="m", instance="c1", job="skerry-coordinator"}', values: '600x90'}
       - {series: 'skerry_coordinator_snapshot_last_timestamp_seconds{cluster="n", instance="c1", job="skerry-coordinator"}', values: '0x90'}
@@ -777,6 +871,8 @@ tests:
   - name: a reload is rejected
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_config_last_reload_successful{cluster="m", instance="r1", job="skerry-runner"}', values: '1x5 0x20'}
       - {series: 'skerry_config_last_reload_successful{cluster="m", instance="c1", job="skerry-coordinator"}', values: '1x30'}
     promql_expr_test:
@@ -791,6 +887,8 @@ tests:
   - name: one pool cannot submit, the provisioner of another stops, and that of an unused one too
     interval: 1m
     input_series:
+      - *scraped
+      - *leading
       - {series: 'skerry_coordinator_pool_problem{cluster="m", pool="a"}', values: '0x5 1x30'}
       - {series: 'skerry_coordinator_pool_pilots{cluster="m", pool="a", state="up"}', values: '1x35'}
       - {series: 'skerry_coordinator_pool_provisioner_seen_timestamp_seconds{cluster="m", pool="a"}', values: '0+60x35'}
@@ -807,3 +905,44 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkerryPoolCannotGrow"}', value: 1}
           - {labels: '{alertname="SkerryProvisionerDown"}', value: 1}
+
+  - name: discovery finds nothing
+    interval: 1m
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="SkerryNoTargets"}', value: 1}
+
+  - name: discovery finds none of a cluster's runners
+    interval: 1m
+    input_series:
+      - *scraped
+      - *leading
+      - {series: 'skerry_coordinator_runners{state="up", cluster="other", instance="c", job="skerry-coordinator"}', values: '0x10 2x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="SkerryNoTargets"}', value: 1}
+
+  - name: a lost leader leaves its targets behind, and one runner is down
+    interval: 1m
+    input_series:
+      - {series: 'up{cluster="m", instance="c1", job="skerry-coordinator"}', values: '0x10'}
+      - {series: 'up{cluster="m", instance="c2", job="skerry-coordinator"}', values: '1x10'}
+      - {series: 'skerry_raft_leader{cluster="m", instance="c2", job="skerry-coordinator"}', values: '1x10'}
+      - {series: 'up{cluster="m", instance="removed", job="skerry-runner", scraped_via="c1"}', values: '0x10'}
+      - {series: 'up{cluster="m", instance="r1", job="skerry-runner", scraped_via="c1"}', values: '0x10'}
+      - {series: 'up{cluster="m", instance="r1", job="skerry-runner", scraped_via="c2"}', values: '1x10'}
+      - {series: 'up{cluster="m", instance="r2", job="skerry-runner", scraped_via="c1"}', values: '0x10'}
+      - {series: 'up{cluster="m", instance="r2", job="skerry-runner", scraped_via="c2"}', values: '0x10'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{instance="c1"}', value: 1}
+          - {labels: '{instance="r2"}', value: 1}

@@ -76,7 +76,7 @@ var fleet = board{uid: "skerry", title: "Skerry fleet", coordinators: true,
 				[]query{{`topk(10, skerry_runner_executions_queued{RUNNERS})`, "{{instance}}"}}},
 			{graph, "Up, attached", "short", "",
 				[]query{
-					{`sum(up{job="skerry-runner", RUNNERS})`, "scraped"},
+					{`sum(max without (scraped_via) (up{job="skerry-runner", RUNNERS}))`, "scraped"},
 					{`sum(skerry_runner_attached{RUNNERS})`, "attached to a coordinator"},
 				}},
 			{graph, "Executions ended/s by verdict", "ops", "Without the failures that skerry check provokes.",

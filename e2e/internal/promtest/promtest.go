@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -34,6 +35,8 @@ type Server struct {
 // Cluster is what an admin fills in.
 type Cluster struct {
 	Endpoint, Token string
+	// Second and Third are the endpoints of further coordinators, or empty.
+	Second, Third string
 	// CAFile may be empty for a plain endpoint.
 	CAFile string
 }
@@ -56,7 +59,11 @@ func Start(t *testing.T, c Cluster) *Server {
 		t.Fatal(err)
 	}
 	file := filepath.Join(dir, "prometheus.yml")
-	config := strings.NewReplacer("https://head:7420", c.Endpoint, "15s", "1s").Replace(read(t, file))
+	config := read(t, file)
+	if c.Second == "" {
+		config = regexp.MustCompile(`.*head[23]:7420.metrics.*\n`).ReplaceAllString(config, "")
+	}
+	config = strings.NewReplacer("https://head:7420", c.Endpoint, "https://head2:7420", c.Second, "https://head3:7420", c.Third, "15s", "1s").Replace(config)
 	if c.CAFile == "" {
 		config = strings.Replace(config, "ca_file: cluster-ca.crt", "", 1)
 	} else {

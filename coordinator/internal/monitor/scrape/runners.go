@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"sync/atomic"
 	"time"
 
@@ -29,7 +30,10 @@ type Runners struct {
 	Store  statestore.Store
 	Links  links.Directory
 	Logger *slog.Logger
-	seats  atomic.Pointer[seats]
+	// Name and Lone are as in Coordinators.
+	Name  string
+	Lone  bool
+	seats atomic.Pointer[seats]
 }
 
 // Begin must be called at the start of each tenure, before any other method.
@@ -73,7 +77,22 @@ func (s *Runners) ServeTargets(w http.ResponseWriter, r *http.Request) {
 	for _, seat := range s.seats.Load().update(time.Now()) {
 		targets = append(targets, runnerTarget(seat))
 	}
+	if !s.Lone {
+		s.nameLeader(targets)
+	}
 	writeTargets(w, targets)
+}
+
+func (s *Runners) nameLeader(targets []target) {
+	for _, m := range s.Store.Read().Members() {
+		endpoint, err := url.Parse(m.GetEndpoint())
+		if err != nil || m.GetName() != s.Name || m.GetRemoved() != nil {
+			continue
+		}
+		for _, t := range targets {
+			t.Labels[leaderLabel], t.Labels[leaderAddressLabel] = s.Name, endpoint.Host
+		}
+	}
 }
 
 func runnerTarget(name string) target {

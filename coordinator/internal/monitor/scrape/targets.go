@@ -9,6 +9,13 @@ import (
 // Prometheus knows that address, which may be a load balancer's, so its configuration fills it in.
 const relayLabel = "__meta_skerry_relayed"
 
+// The leader adds its own name and address to the runners' targets. Each coordinator then
+// returns the same list, so Prometheus can ask all of them and still scrape a runner once.
+const (
+	leaderLabel        = "__meta_skerry_leader"
+	leaderAddressLabel = "__meta_skerry_leader_address"
+)
+
 // target is an entry of Prometheus' HTTP service discovery.
 type target struct {
 	Targets []string          `json:"targets"`

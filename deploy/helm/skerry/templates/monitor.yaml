@@ -1,4 +1,5 @@
-{{- /* These follow deploy/prometheus/prometheus.yml. A PodMonitor would miss the last counts of each pilot. */}}
+{{- /* These follow deploy/prometheus/prometheus.yml. A PodMonitor would miss the last counts of each pilot.
+One URL is enough here, because the Service leads to any coordinator that is ready. */}}
 {{- if .Values.monitor.enabled }}
 {{- $secret := print (include "skerry.name" .) "-metrics" }}
 {{- $access := dict "authorization" (dict "credentials" (dict "name" $secret "key" "token"))
