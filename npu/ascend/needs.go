@@ -117,6 +117,7 @@ func (d *Driver) mounts() []npu.Mount {
 	add(d.cfg.Driver, d.cfg.Driver)
 	// The management library detects a container by this name. It never reads the file.
 	add(filepath.Join(d.cfg.Driver, "version.info"), "/.dockerenv")
+	add(d.cfg.SMI, "/.dockerenv") // Ascend's container runtime does not mount version.info
 	add(d.cfg.SMI, d.cfg.SMI)
 	add("/usr/local/dcmi", "/usr/local/dcmi")
 	add("/var/queue_schedule", "/var/queue_schedule")

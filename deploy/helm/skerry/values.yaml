@@ -40,7 +40,10 @@ runners:
     count: 0
     resource: huawei.com/Ascend910
     # Read the chips from the pod's annotation with the resource's name. Set it if Ascend's plugin for Volcano chooses them.
+    # schedulerName is then volcano by default.
     fromAnnotation: false
+    # Mount the node's /usr/local/Ascend/driver and /etc/hccn.conf in privileged pods with Ascend910 or npu chips.
+    mountDriver: true
     # Paths of the node to mount read-only, such as CANN's /usr/local/Ascend/ascend-toolkit.
     hostPaths: []
   # false needs Kubernetes 1.33, containerd 2 and Linux 6.3, and gives sandboxes no cgroups and only one user.
@@ -85,7 +88,7 @@ poolDefaults:
   resources:
     limits: {cpu: 1, memory: 2Gi}
   # As for runners.
-  devices: {count: 0, resource: huawei.com/Ascend910, fromAnnotation: false, hostPaths: []}
+  devices: {count: 0, resource: huawei.com/Ascend910, fromAnnotation: false, mountDriver: true, hostPaths: []}
   privileged: true
   config: {}
 

@@ -1,10 +1,12 @@
 // Command deviceplugin offers eight simulated Ascend chips to the kubelet of the Kubernetes test node.
 // It also adds the devices and mounts that Ascend's container runtime would.
-// Its argument is the directory with the simulated driver and npu-smi.
+// Its argument is the directory with the simulated driver and npu-smi. While that has a file named
+// volcano, the plugin behaves as Ascend's does with -volcanoType=true on a node without Volcano.
 package main
 
 import (
 	"context"
+	"errors"
 	"log"
 	"net"
 	"os"
@@ -76,7 +78,12 @@ func (plugin) ListAndWatch(_ *api.Empty, stream api.DevicePlugin_ListAndWatchSer
 
 func (p plugin) Allocate(_ context.Context, request *api.AllocateRequest) (*api.AllocateResponse, error) {
 	response := &api.AllocateResponse{}
+	_, err := os.Stat(p.root + "/volcano")
+	volcanoMode := err == nil
 	for _, container := range request.ContainerRequests {
+		if volcanoMode && len(container.DevicesIds) < chips { // see doWithVolcanoSchedule in MindCluster
+			return nil, errors.New("not get valid pod")
+		}
 		response.ContainerResponses = append(response.ContainerResponses, p.allocation(container.DevicesIds))
 	}
 	return response, nil
@@ -94,10 +101,16 @@ func (p plugin) allocation(ids []string) *api.ContainerAllocateResponse {
 	return &api.ContainerAllocateResponse{
 		Envs:    map[string]string{"ASCEND_VISIBLE_DEVICES": visible, "ASCEND_RUNTIME_OPTIONS": "", "FAKE_VISIBLE_DEVICES": visible},
 		Devices: devices,
-		Mounts: []*api.Mount{
-			{HostPath: p.root + "/driver", ContainerPath: "/usr/local/Ascend/driver", ReadOnly: true},
-			{HostPath: p.root + "/npu-smi", ContainerPath: "/usr/local/bin/npu-smi", ReadOnly: true},
-		},
+		Mounts:  p.mounts(),
+	}
+}
+
+// mounts returns those paths of the runtime's base.list that the simulation has, and the socket that stands for the kernel.
+func (p plugin) mounts() []*api.Mount {
+	return []*api.Mount{
+		{HostPath: p.root + "/driver/lib64", ContainerPath: "/usr/local/Ascend/driver/lib64", ReadOnly: true},
+		{HostPath: p.root + "/npu-smi", ContainerPath: "/usr/local/bin/npu-smi", ReadOnly: true},
+		{HostPath: p.root + "/driver/kernel", ContainerPath: "/usr/local/Ascend/driver/kernel", ReadOnly: true},
 	}
 }
 

@@ -136,6 +136,11 @@ simulate_chips() {
 	gcc -static -DTOOL -DROOT='"/usr/local/Ascend"' -o /run/ascend/npu-smi "$top/npu/nputest/ascendclient/client.c"
 	chmod 666 /run/ascend/dev/*
 	cp -a /run/ascend/dev/* /dev
+	mkdir -p /run/local/{upper,work}
+	mount -t overlay -o lowerdir=/usr/local,upperdir=/run/local/upper,workdir=/run/local/work overlay /usr/local
+	mkdir -p /usr/local/Ascend/driver
+	mount --bind /run/ascend/driver /usr/local/Ascend/driver
+	echo address_0=192.0.2.100 >/etc/hccn.conf
 }
 
 start_kubernetes() {

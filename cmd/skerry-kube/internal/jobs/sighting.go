@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	kueueLabel = "kueue.x-k8s.io/queue-name"
 	// volcanoEviction is the reason of the event and the condition that Volcano writes before it deletes a pod.
 	volcanoEviction = "Evict"
+	// notFromVolcano is the error of Ascend's device plugin in its Volcano mode, if another scheduler has placed a pod on part of a node.
+	notFromVolcano = "not get valid pod"
 	// overdue is how long a pod may exist after its grace period. On a dead node, it stays until an admin acts.
 	overdue = time.Minute
 )
@@ -29,6 +30,8 @@ type sighting struct {
 	pod    *corev1.Pod
 	// warnings reads the namespace's events when it is first called.
 	warnings func() []corev1.Event
+	// kueueReason is why Kueue has not admitted the Job, if that is known.
+	kueueReason string
 }
 
 func (s sighting) describe(now time.Time) provision.Job {
@@ -51,8 +54,8 @@ func (s sighting) withoutPod() provision.Job {
 		return provision.Job{Phase: provision.Ended, State: "Failed", End: batch.TimeLimit}
 	case status.Failed+status.Succeeded > 0 || len(uncounted.Failed)+len(uncounted.Succeeded) > 0:
 		return provision.Job{Phase: provision.Ended, State: "Deleted", End: batch.Cancelled, Detail: "its pod was deleted"}
-	case s.suspended() && s.labels[kueueLabel] != "":
-		return provision.Job{Phase: provision.Queued, State: "Suspended", Reason: "Kueue has not admitted it from the queue " + s.labels[kueueLabel]}
+	case s.waitsForKueue():
+		return s.inKueue()
 	case s.suspended():
 		return provision.Job{Phase: provision.Queued, State: "Suspended", Reason: "its Job is suspended"}
 	}
@@ -131,6 +134,9 @@ func (s sighting) end(now time.Time) (reason, detail string) {
 		if exit != nil && exit.Reason == "StartError" {
 			return "", exit.Message
 		}
+	}
+	if strings.Contains(pod.Status.Message, notFromVolcano) {
+		return "", "set the pool's schedulerName to volcano, or request all chips of a node: " + pod.Status.Message
 	}
 	return "", pod.Status.Message
 }

@@ -71,8 +71,9 @@ func (s *Site) Jobs(ctx context.Context) (jobs []provision.Job, err error) {
 		_ = s.api.List(ctx, "events", metav1.ListOptions{FieldSelector: "type=Warning"}, &events) // they only add detail
 		return events.Items
 	})
-	for _, seen := range s.listed {
-		seen.warnings = warnings
+	kueueReasons := s.kueueReasons(ctx)
+	for pilot, seen := range s.listed {
+		seen.warnings, seen.kueueReason = warnings, kueueReasons[pilot]
 		jobs = append(jobs, seen.describe(time.Now()))
 	}
 	return jobs, nil

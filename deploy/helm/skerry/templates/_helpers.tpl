@@ -46,6 +46,9 @@ enableServiceLinks: false
 {{- with .root.Values.image.pullSecrets }}
 imagePullSecrets: {{ toJson . }}
 {{- end }}
+{{- if and (not .values.schedulerName) (include "skerry.scheduler" .values) }}
+schedulerName: {{ include "skerry.scheduler" .values }}
+{{- end }}
 {{- range $key, $value := pick .values "nodeSelector" "tolerations" "affinity" "priorityClassName" "runtimeClassName" "schedulerName" }}
 {{- if $value }}
 {{ $key }}: {{ toJson $value }}

@@ -8,6 +8,7 @@
 {{- $chips := dict $devices.resource (int $devices.count) }}
 {{- $resources = mergeOverwrite $resources (dict "limits" $chips "requests" $chips) }}
 {{- end }}
+{{- $ascend := include "skerry.ascendFiles" .values | fromJson }}
 {{- include "skerry.podMetadata" . }}
 spec:
   {{- include "skerry.podSettings" . | nindent 2 }}
@@ -61,6 +62,7 @@ spec:
         {{- range $i, $path := $devices.hostPaths }}
         - {name: host-{{ $i }}, mountPath: {{ quote $path }}, readOnly: true}
         {{- end }}
+        {{- include "skerry.items" (list 8 $ascend.mounts) }}
         {{- include "skerry.items" (list 8 .values.extraVolumeMounts) }}
   volumes:
     - {name: config, configMap: {{ toJson .configMap }}}
@@ -72,6 +74,7 @@ spec:
     {{- range $i, $path := $devices.hostPaths }}
     - {name: host-{{ $i }}, hostPath: {path: {{ quote $path }}}}
     {{- end }}
+    {{- include "skerry.items" (list 4 $ascend.volumes) }}
     {{- include "skerry.items" (list 4 .values.extraVolumes) }}
 {{- end }}
 

@@ -2,12 +2,14 @@
 {{- $name := print (include "skerry.name" .) "-provisioner" }}
 {{- $files := dict }}
 {{- $pools := dict }}
+{{- $kueue := "" }}
 {{- range $pool, $given := .Values.pools }}
 {{- $values := mergeOverwrite (deepCopy $.Values.poolDefaults) (deepCopy $given) }}
 {{- $_ := set $values "resources" ($given.resources | default $values.resources) }}
 {{- if gt (int $values.min) (int $values.max) }}
 {{- fail (printf "pools.%s.min: is more than max; raise max" $pool) }}
 {{- end }}
+{{- $kueue = or $kueue $values.kueueQueue }}
 {{- $file := printf "runnerd-%s.yaml" $pool }}
 {{- $_ = set $files $file (mergeOverwrite (dict "proxy" "none") $values.config | toYaml) }}
 {{- $pilot := dict "root" $ "component" "pilot" "values" $values "config" (get $files $file)
@@ -23,6 +25,9 @@ rules:
   - {apiGroups: [batch], resources: [jobs], verbs: [create, list, delete]}
   - {apiGroups: [""], resources: [secrets], verbs: [create]}
   - {apiGroups: [""], resources: [pods, events], verbs: [list]}
+  {{- if $kueue }}
+  - {apiGroups: [kueue.x-k8s.io], resources: [workloads], verbs: [list]}
+  {{- end }}
   - {apiGroups: [""], resources: [pods/log], verbs: [get]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}], verbs: [get]}
 ---
