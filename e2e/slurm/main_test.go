@@ -5,6 +5,7 @@
 package slurm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -81,8 +82,9 @@ func runInside() error {
 	}
 	cmd := exec.Command("unshare", "--pid", "--net", "--uts", "--mount-proc", "--fork", "--kill-child", "bash", "-ec", enter, "enter", bin, fmt.Sprint(firstUID), fmt.Sprint(users))
 	cmd.Args = append(cmd.Args, os.Args...)
-	cmd.Env = []string{insideVariable + "=1", "PATH=" + binDir + ":/usr/bin:/bin:/usr/sbin:/sbin"}
-	for _, name := range []string{sandboxtest.RequireProbesEnv, tooltest.DeclaredEnv} {
+	goProgram, _ := exec.LookPath("go") // only a test that builds an earlier release needs Go and the caches
+	cmd.Env = []string{insideVariable + "=1", "PATH=" + binDir + ":/usr/bin:/bin:/usr/sbin:/sbin:" + filepath.Dir(cmp.Or(goProgram, "/usr/bin/go"))}
+	for _, name := range []string{sandboxtest.RequireProbesEnv, tooltest.DeclaredEnv, "HOME", "XDG_CACHE_HOME", "GOCACHE", "GOMODCACHE"} {
 		if value, found := os.LookupEnv(name); found {
 			cmd.Env = append(cmd.Env, name+"="+value)
 		}
