@@ -51,7 +51,7 @@ func TestASecretBelowEtcSSLStaysOutOfSandboxes(t *testing.T) {
 	cert, key := devtest.Certificate(t, r.dir)
 	r.sh("cat " + key + " " + cert + " >both.pem; kubectl create secret generic site --from-file both.pem --from-file tls.key=" + key + " --from-literal token=hidden")
 	r.upgrade(`--set-json 'runners={"replicas": 1, "extraVolumes": [{"name": "site", "secret": {"secretName": "site"}}], "extraVolumeMounts": [{"name": "site", "mountPath": "/etc/ssl/site"}]}'`)
-	if got, want := r.sh("skerry sh 'cat /etc/ssl/site/* 2>/dev/null; grep -rl -e hidden -e PRIVATE /etc/ssl/site || true'"), r.sh("cat "+cert); got != want {
+	if got, want := r.sh("skerry sh 'cat /etc/ssl/site/* 2>/dev/null || true; grep -rl -e hidden -e PRIVATE /etc/ssl/site || true'"), r.sh("cat "+cert); got != want {
 		t.Errorf("a sandbox reads\n%s\nwant only\n%s", got, want)
 	}
 	r.sh("skerry sh 'openssl verify $(ls /etc/ssl/certs/ISRG_Root_X1.pem)'")
