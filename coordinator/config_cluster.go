@@ -9,6 +9,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/coordinator/internal/base/input"
 	"skerry.internal/coordinator/internal/cluster/consensus"
+	"skerry.internal/internal/api/founding"
 	"skerry.internal/internal/base/endpoint"
 )
 
@@ -19,7 +20,7 @@ type Cluster struct {
 	Listen string `yaml:"listen"`
 	// Address at which other coordinators reach Raft. Empty means cluster.listen.
 	Advertise string `yaml:"advertise"`
-	// Create a new cluster. Applies only when data_dir is empty.
+	// Create a new cluster if data_dir is empty, no coordinator in cluster.join has one, and no member of an existing cluster calls this one.
 	Bootstrap bool `yaml:"bootstrap"`
 	// Coordinators through which to join an existing cluster when data_dir is empty. A member whose address has changed also reports it to them.
 	Join []string `yaml:"join"`
@@ -39,14 +40,8 @@ func (c Cluster) RaftAddress() string {
 	return cmp.Or(c.Advertise, c.Listen)
 }
 
-const (
-	// A lone coordinator waits for nobody.
-	loneTimeout = 50 * time.Millisecond
-	// In a cluster the time must bridge a pause of the garbage collector or of the
-	// disk, and a fail-over still end within 3 s: two time-outs, each up to twice
-	// as long, an election and the first commit.
-	clusterTimeout = 700 * time.Millisecond
-)
+// A lone coordinator waits for nobody.
+const loneTimeout = 50 * time.Millisecond
 
 // withDefaults fills in what depends on other values.
 func (c Config) withDefaults() Config {
@@ -54,7 +49,7 @@ func (c Config) withDefaults() Config {
 	c.KeepAlive = cmp.Or(c.KeepAlive, config.Duration(defaultKeepAlive))
 	timeout := loneTimeout
 	if c.Cluster.Enabled() {
-		timeout = clusterTimeout
+		timeout = founding.DefaultTimeout
 	}
 	c.Raft.HeartbeatTimeout = cmp.Or(c.Raft.HeartbeatTimeout, config.Duration(timeout))
 	if c.Raft.ElectionTimeout == 0 {
@@ -84,8 +79,6 @@ func (c *Config) validateCluster() error {
 		return err
 	}
 	switch k := c.Cluster; {
-	case k.Bootstrap && len(k.Join) > 0:
-		return bad("cluster", "both bootstrap and join are set", "set bootstrap on the first coordinator only, and join on the others")
 	case k.Stabilization < 0 || k.RemoveDeadAfter < 0:
 		return bad("cluster", "stabilization or remove_dead_after is negative", "use 0 or more")
 	case k.RemoveDeadAfter > 0 && k.RemoveDeadAfter.D() < time.Minute:
@@ -121,7 +114,7 @@ func checkReachable(field, address, listen string) error {
 // node returns the settings of this coordinator's Raft node.
 func (c Config) node() consensus.Config {
 	r := c.Raft
-	return consensus.Config{Name: c.Name, DataDir: c.DataDir, Address: c.Cluster.RaftAddress(), Bootstrap: c.Cluster.Bootstrap,
+	return consensus.Config{Name: c.Name, DataDir: c.DataDir, Address: c.Cluster.RaftAddress(),
 		HeartbeatTimeout: r.HeartbeatTimeout.D(), ElectionTimeout: r.ElectionTimeout.D(), ApplyTimeout: r.ApplyTimeout.D(), StallTimeout: r.StallTimeout.D(),
 		SnapshotInterval: r.SnapshotInterval.D(), SnapshotThreshold: r.SnapshotThreshold, TrailingLogs: r.TrailingLogs}
 }

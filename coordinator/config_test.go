@@ -77,7 +77,7 @@ func TestConfigIsChecked(t *testing.T) {
 		{"advertise", ofCluster(func(c *Config) { c.Advertise = "" })},
 		{"advertise", ofCluster(func(c *Config) { c.Advertise = "http://10.0.0.1:7420" })},
 		{"advertise", ofCluster(func(c *Config) { c.Advertise = "https://0.0.0.0:7420" })},
-		{"cluster", ofCluster(func(c *Config) { c.Cluster.Bootstrap, c.Cluster.Join = true, []string{"https://10.0.0.1:7420"} })},
+		{"", ofCluster(func(c *Config) { c.Cluster.Bootstrap, c.Cluster.Join = true, []string{"https://10.0.0.1:7420"} })},
 		{"cluster.remove_dead_after", ofCluster(func(c *Config) { c.Cluster.RemoveDeadAfter = config.Duration(time.Second) })},
 		{"raft.stall_timeout", ofCluster(func(c *Config) { c.Raft.StallTimeout = 0 })},
 		{"", func(c *Config) {

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,14 +18,11 @@ import (
 	"skerry.internal/coordinator/internal/access/gateway"
 	"skerry.internal/coordinator/internal/cluster/adminsocket"
 	"skerry.internal/coordinator/internal/cluster/consensus"
-	"skerry.internal/coordinator/internal/cluster/membership"
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/base/dirlock"
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/trustdir"
-	"skerry.internal/internal/format/textfile"
-	"skerry.internal/proto/enroll"
 	pki "skerry.internal/proto/identity"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -58,8 +54,8 @@ func (d Deps) clock() func() time.Time {
 type hooks struct {
 	dial    consensus.DialFunc
 	wrapLog func(raft.LogStore) raft.LogStore
-	// listener of Raft; nil: one on cluster.listen is opened.
-	listener net.Listener
+	// listen opens Raft's port; nil: with TCP.
+	listen func(address string) (net.Listener, error)
 	// adminListener replaces the admin socket; may be nil.
 	adminListener net.Listener
 	// command is the highest command version that the program claims to know;
@@ -83,6 +79,13 @@ func (h hooks) dialer() consensus.DialFunc {
 		return h.dial
 	}
 	return (&net.Dialer{KeepAlive: gateway.ProxyPing}).DialContext
+}
+
+func (h hooks) listenRaft(address string) (net.Listener, error) {
+	if h.listen != nil {
+		return h.listen(address)
+	}
+	return net.Listen("tcp", address)
 }
 
 func (h hooks) adminSocket(dataDir string) (net.Listener, error) {
@@ -156,7 +159,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (_ *Coordinator, err error)
 	if err := c.lock.ReplaceFileLocks(); err != nil {
 		return nil, fmt.Errorf("data_dir: %w", err)
 	}
-	if c.identity, err = pki.Open(filepath.Join(cfg.DataDir, membership.IdentityDir)); err != nil {
+	if c.identity, err = pki.Open(c.identityDir()); err != nil {
 		return nil, err
 	}
 	if err := c.enter(ctx); err != nil {
@@ -178,27 +181,15 @@ func New(ctx context.Context, cfg Config, deps Deps) (_ *Coordinator, err error)
 	return c, nil
 }
 
-// enter gets a member of a cluster the certificate that it needs to speak with
-// the others, when it has none.
-func (c *Coordinator) enter(ctx context.Context) error {
-	switch k := c.cfg.Cluster; {
-	case !k.Enabled() || c.identity.Ready():
-		return nil
-	case k.Bootstrap:
-		return membership.Found(filepath.Join(c.cfg.DataDir, membership.IdentityDir), c.cfg.Name, c.cfg.hosts(), c.identity, c.clock)
-	case len(k.Join) > 0:
-		return c.join(ctx)
-	}
-	return errors.New("data_dir is empty: set cluster.bootstrap to create a cluster, or cluster.join to join one")
-}
-
 func (c *Coordinator) open() error {
 	cfg := c.cfg.node()
 	cfg.Identity, cfg.Clock, cfg.Commits = c.identity, c.clock, c.metrics.commit
-	cfg.Dial, cfg.Listener, cfg.WrapLog = c.hooks.dialer(), c.hooks.listener, c.hooks.wrapLog
-	if c.cfg.Cluster.Enabled() && cfg.Listener == nil {
+	cfg.Dial, cfg.WrapLog = c.hooks.dialer(), c.hooks.wrapLog
+	// Not cluster.bootstrap, which may remain in the file of a coordinator that has rejoined.
+	cfg.Bootstrap = c.isFounding()
+	if c.cfg.Cluster.Enabled() {
 		var err error
-		if cfg.Listener, err = net.Listen("tcp", c.cfg.Cluster.Listen); err != nil {
+		if cfg.Listener, err = c.hooks.listenRaft(c.cfg.Cluster.Listen); err != nil {
 			return fmt.Errorf("listen for the other coordinators: %w", err)
 		}
 	}
@@ -275,19 +266,4 @@ func (c *Coordinator) shut(ctx context.Context) error {
 	c.peers.CloseIdleConnections()
 	c.peersHTTP1.CloseIdleConnections()
 	return err
-}
-
-// join gets this coordinator's first certificate from the cluster, by its join
-// token. It tries until ctx ends or the token is refused.
-func (c *Coordinator) join(ctx context.Context) error {
-	text, err := textfile.Read(c.cfg.Cluster.JoinTokenFile)
-	if err != nil {
-		return fmt.Errorf("cluster.join_token_file: %w", err)
-	}
-	err = enroll.Join(ctx, c.identity, strings.TrimSpace(string(text)), enroll.Config{Endpoints: func() []string { return c.cfg.Cluster.Join },
-		Name: c.cfg.Name, Hosts: c.cfg.hosts(), Logger: c.logger, Dial: c.hooks.dial})
-	if err != nil {
-		return fmt.Errorf("join the cluster: %w", err)
-	}
-	return nil
 }

@@ -91,7 +91,7 @@ func onTestNetwork(t testing.TB, cfg Config, h hooks) hooks {
 		h.dial = dial
 	}
 	if cfg.Cluster.Enabled() {
-		h.listener = listen(t, cfg.Cluster.Listen)
+		h.listen = memoryNetwork.Listen
 	}
 	h.adminListener = listen(t, freeAddress(t))
 	return h

@@ -3,6 +3,7 @@ package runnerd
 import (
 	"log/slog"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -38,5 +39,9 @@ func TestAttachToTheClusterThatGoesOn(t *testing.T) {
 		if err := d.cluster.Claim.Attach(t.Context(), tt.cluster, tt.number, tt.former...); (err == nil) != tt.ok {
 			t.Errorf("%s: %v", tt.name, err)
 		}
+	}
+	const both = "belongs to cluster cl_2, but the coordinator to cluster cl_9"
+	if err := d.cluster.Claim.Attach(t.Context(), "cl_9", 1); err == nil || !strings.Contains(err.Error(), both) {
+		t.Errorf("another cluster with another number: %v", err)
 	}
 }

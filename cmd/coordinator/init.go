@@ -15,6 +15,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/coordinator"
+	"skerry.internal/internal/api/founding"
 	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/internal/base/endpoint"
@@ -105,6 +106,9 @@ func createCluster(ctx context.Context, cfg coordinator.Config, runners uint32) 
 	if len(cfg.Cluster.Join) > 0 {
 		return made, errors.New("cluster.join: is set; remove it, or use coordinator join")
 	}
+	if err := checkNoCluster(ctx, cfg); err != nil {
+		return made, err
+	}
 	cfg.Cluster, cfg.TLS.CertFile, cfg.TLS.KeyFile = coordinator.Cluster{}, "", ""
 	ctx, stop := context.WithTimeout(ctx, startTimeout)
 	defer stop()
@@ -121,6 +125,19 @@ func createCluster(ctx context.Context, cfg coordinator.Config, runners uint32) 
 	made, err = issueCredentials(ctx, c, cfg, runners)
 	stop()
 	return made, errors.Join(err, <-served, closeIn(ctx, cfg, c))
+}
+
+// checkNoCluster refuses a host that the members of an existing cluster still call.
+func checkNoCluster(ctx context.Context, cfg coordinator.Config) error {
+	if !cfg.Cluster.Enabled() {
+		return nil
+	}
+	host := founding.Host{DataDir: cfg.DataDir, RaftListen: cfg.Cluster.Listen, ElectionTimeout: max(cfg.Raft.ElectionTimeout.D(), cfg.Raft.HeartbeatTimeout.D())}
+	err := host.Check(ctx)
+	if errors.Is(err, founding.ErrClusterExists) {
+		return founding.WithRejoin(err, cfg.Name, nil)
+	}
+	return err
 }
 
 func issueCredentials(ctx context.Context, c *coordinator.Coordinator, cfg coordinator.Config, runners uint32) (made credentials, err error) {

@@ -19,6 +19,7 @@ import (
 
 	"skerry.internal/cmd/internal/setup"
 	"skerry.internal/coordinator"
+	"skerry.internal/internal/api/founding"
 	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/internal/base/dirlock"
 )
@@ -144,12 +145,12 @@ func claimDataDir(dir string) (*os.File, error) {
 	return lock, nil
 }
 
-// stateFiles lists dir, except for the lock and the key that a repeated join must reuse.
+// stateFiles lists dir, except for the lock, the record that a cluster exists, and the key that a repeated join must reuse.
 func stateFiles(dir string) []string {
 	top, _ := fs.Glob(os.DirFS(dir), "*") // fails only for a bad pattern
 	tls, _ := fs.Glob(os.DirFS(dir), "tls/*")
 	return slices.DeleteFunc(append(top, tls...), func(name string) bool {
-		return slices.Contains([]string{"lost+found", "tls", "tls/key.pem", dirlock.TokenDir, dirlock.LockFile}, name)
+		return slices.Contains([]string{"lost+found", "tls", "tls/key.pem", founding.MemberFile, dirlock.TokenDir, dirlock.LockFile}, name)
 	})
 }
 

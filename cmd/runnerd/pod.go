@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"skerry.internal/cmd/runnerd/internal/pilot"
 	"skerry.internal/cmd/runnerd/internal/pod"
 	"skerry.internal/config"
+	"skerry.internal/internal/base/clusterid"
 	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/enroll"
 	"skerry.internal/proto/identity"
@@ -110,7 +112,11 @@ func (o *podOptions) join(ctx context.Context, cfg runnerd.Config, log *slog.Log
 	if err != nil {
 		return err
 	}
-	return enroll.Join(ctx, id, token, enroll.Config{Name: cfg.Name, Endpoints: func() []string { return cfg.Coordinators }, Proxy: joinProxy(cfg.Proxy), Logger: log})
+	err = enroll.Join(ctx, id, token, enroll.Config{Name: cfg.Name, Endpoints: func() []string { return cfg.Coordinators }, Proxy: joinProxy(cfg.Proxy), Logger: log})
+	if errors.As(err, new(*clusterid.MismatchError)) {
+		return nil // the daemon reports it, and the remedy needs a pod that runs
+	}
+	return err
 }
 
 // podDaemonCommand is the child process of runnerd pod.

@@ -16,6 +16,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/base/clusterid"
 	"skerry.internal/internal/base/retry"
 	"skerry.internal/proto/identity"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -76,7 +77,7 @@ func Join(ctx context.Context, id *identity.Identity, token string, cfg Config) 
 		return err
 	}
 	return cfg.until(ctx, "join", func(ctx context.Context, endpoint string) error {
-		client, done := cfg.client(endpoint, identity.PinnedTLS(pin))
+		client, done := cfg.client(endpoint, joinTLS(id, pin))
 		defer done()
 		res, err := client.Join(ctx, connect.NewRequest(&skerryv1.JoinRequest{Token: token, Name: cfg.Name, Request: request, Hosts: cfg.Hosts}))
 		if err != nil {
@@ -84,6 +85,20 @@ func Join(ctx context.Context, id *identity.Identity, token string, cfg Config) 
 		}
 		return id.Install(res.Msg.GetCertificate(), res.Msg.GetAuthorities())
 	})
+}
+
+// joinTLS accepts the token's cluster, unless id belongs to another. It could not install that
+// cluster's certificate, so the token is not sent.
+func joinTLS(id *identity.Identity, pin string) *tls.Config {
+	config := identity.PinnedTLS(pin)
+	verifyPin := config.VerifyConnection
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		if peer, ok := identity.PeerOf(&state); ok && id.Ready() && peer.Cluster != id.Leaf().Cluster {
+			return &clusterid.MismatchError{Own: id.Leaf().Cluster, Other: peer.Cluster}
+		}
+		return verifyPin(state)
+	}
+	return config
 }
 
 // Renew gets id its next certificate, as Join does.
@@ -159,35 +174,52 @@ func within(ctx context.Context, call func(context.Context) error) error {
 	return call(ctx)
 }
 
-// until calls one endpoint after the other.
+// until repeats round until it succeeds or is refused, or ctx ends.
 func (c Config) until(ctx context.Context, what string, call func(ctx context.Context, endpoint string) error) error {
 	for failures := 1; ; failures++ {
-		var last error
-		for _, endpoint := range c.Endpoints() {
-			err := c.once(ctx, endpoint, call)
-			if err == nil {
-				return nil
-			}
-			last = fmt.Errorf("%s at %s: %w", what, endpoint, err)
-			if errors.Is(err, identity.ErrPin) {
-				last = fmt.Errorf("%w; use a current token of this cluster, and an address where no proxy terminates TLS (docs/operate/certificates.md#reverse-proxies)", last)
-			}
-			if refused(err) {
-				return fmt.Errorf("%w: %w", ErrRefused, last)
-			}
-			if ctx.Err() != nil {
-				return last
-			}
-		}
-		if last == nil {
+		endpoints := c.Endpoints()
+		if len(endpoints) == 0 {
 			return errors.New(what + ": no coordinator endpoint is configured")
 		}
+		err := c.round(ctx, what, endpoints, call)
+		if err == nil || errors.Is(err, ErrRefused) || ctx.Err() != nil {
+			return err
+		}
 		wait := retry.Backoff{First: firstPause, Max: mostPause}.Delay(failures)
-		c.Logger.WarnContext(ctx, "no coordinator answers", "retry_in", wait, "error", last)
+		c.Logger.WarnContext(ctx, "no coordinator answers", "retry_in", wait, "error", err)
 		if !pause(ctx, wait) {
-			return last
+			return err
 		}
 	}
+}
+
+// round calls one endpoint after the other. A server of another cluster is skipped,
+// and counts as a refusal only if all are such.
+func (c Config) round(ctx context.Context, what string, endpoints []string, call func(ctx context.Context, endpoint string) error) error {
+	var foreign, unavailable error
+	for _, endpoint := range endpoints {
+		err := c.once(ctx, endpoint, call)
+		if err == nil {
+			return nil
+		}
+		err = fmt.Errorf("%s at %s: %w", what, endpoint, err)
+		switch {
+		case errors.Is(err, identity.ErrPin):
+			foreign = fmt.Errorf("%w; use a current token of this cluster, and an address where no proxy terminates TLS (docs/operate/certificates.md#reverse-proxies)", err)
+		case errors.As(err, new(*clusterid.MismatchError)):
+			foreign = err
+		case refused(err):
+			return fmt.Errorf("%w: %w", ErrRefused, err)
+		case ctx.Err() != nil:
+			return errors.Join(foreign, err)
+		default:
+			unavailable = err
+		}
+	}
+	if unavailable == nil {
+		return fmt.Errorf("%w: %w", ErrRefused, foreign)
+	}
+	return errors.Join(foreign, unavailable)
 }
 
 func (c Config) once(ctx context.Context, endpoint string, call func(context.Context, string) error) error {
@@ -198,9 +230,6 @@ func (c Config) once(ctx context.Context, endpoint string, call func(context.Con
 
 // refused tells a coordinator's verdict from a network or a cluster in trouble.
 func refused(err error) bool {
-	if errors.Is(err, identity.ErrPin) {
-		return true
-	}
 	switch connect.CodeOf(err) {
 	case connect.CodeUnauthenticated, connect.CodePermissionDenied, connect.CodeInvalidArgument, connect.CodeAlreadyExists,
 		connect.CodeNotFound, connect.CodeUnimplemented, connect.CodeResourceExhausted:

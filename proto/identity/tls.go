@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -8,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"skerry.internal/internal/base/clusterid"
 )
 
 // ServerTLS presents the certificate, and asks clients for one: who gives none
@@ -91,22 +94,16 @@ func (i *Identity) verify(cert *x509.Certificate, usage x509.ExtKeyUsage) error 
 	if m == nil {
 		return ErrNone
 	}
+	peer, unnamed := PeerOfCertificate(cert)
+	if unnamed == nil && peer.Cluster != m.peer.Cluster {
+		return &clusterid.MismatchError{Own: m.peer.Cluster, Other: peer.Cluster}
+	}
 	at := time.Now()
 	if at.After(cert.NotAfter) {
 		at = cert.NotAfter
 	}
 	_, err := cert.Verify(x509.VerifyOptions{Roots: m.roots, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{usage}})
-	if err != nil {
-		return err
-	}
-	peer, err := PeerOfCertificate(cert)
-	if err != nil {
-		return err
-	}
-	if peer.Cluster != m.peer.Cluster {
-		return fmt.Errorf("peer is of cluster %s, this host of %s", peer.Cluster, m.peer.Cluster)
-	}
-	return nil
+	return cmp.Or(err, unnamed)
 }
 
 func checkPeer(state tls.ConnectionState, roles []string, now time.Time) error {
@@ -161,6 +158,9 @@ func verifyPin(state tls.ConnectionState, pin string, now time.Time) error {
 			return err
 		}
 		return checkPeer(state, []string{RoleCoordinator}, now)
+	}
+	if peer, ok := PeerOf(&state); ok {
+		return fmt.Errorf("%w (it belongs to cluster %.64s)", ErrPin, peer.Cluster)
 	}
 	return ErrPin
 }

@@ -3,7 +3,6 @@ package failover
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -98,9 +97,6 @@ func firstReady(ctx context.Context, order []*endpoint) (*endpoint, error) {
 			failures = append(failures, fmt.Errorf("%s: %w", r.from.url, r.err))
 			if errors.Is(r.err, errNotReady) {
 				unready = r.from
-			}
-			if errors.As(r.err, new(*tls.CertificateVerificationError)) && len(failures) == started {
-				return nil, failures // a later endpoint must not hide a wrong certificate
 			}
 		case <-time.After(probeInterval):
 			if unready != nil && started == len(order) {

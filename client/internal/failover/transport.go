@@ -7,6 +7,7 @@ package failover
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -81,8 +82,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 			return res, err
 		}
 		t.leave(to)
-		var op *net.OpError
-		if unsent := errors.As(err, &op) && op.Op == "dial"; !safe && !unsent {
+		if !safe && !unsent(err) {
 			return nil, fmt.Errorf("%s: %w; %w", to.url, err, errLost)
 		}
 		if left == 0 || r.GetBody == nil {
@@ -92,6 +92,13 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 	}
+}
+
+// unsent reports whether a call failed before it had a connection.
+func unsent(err error) bool {
+	var op *net.OpError
+	unreachable := errors.As(err, &op) && op.Op == "dial"
+	return unreachable || errors.As(err, new(*tls.CertificateVerificationError))
 }
 
 // choose probes before every call that could not be sent again.

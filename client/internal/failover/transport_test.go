@@ -2,6 +2,8 @@ package failover
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net/http"
@@ -57,6 +59,8 @@ func (n *network) RoundTrip(r *http.Request) (*http.Response, error) {
 		takes += 3 * time.Second
 	case "resets":
 		return nil, syscall.ECONNRESET
+	case "is foreign":
+		return nil, &tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}
 	case "has no leader":
 		res.StatusCode = http.StatusServiceUnavailable
 	}
@@ -97,6 +101,7 @@ func TestFailover(t *testing.T) {
 	}{
 		"hung":                   {&network{fault: "hangs"}, "append", quick, "b", nil},
 		"resetting":              {&network{fault: "resets"}, "append", quick, "b", nil},
+		"of another cluster":     {&network{fault: "is foreign"}, "append", quick, "b", nil},
 		"cut off from the rest":  {&network{fault: "has no leader"}, "append", quick, "b", nil},
 		"hangs during a read":    {&network{onCall: "hangs"}, "read", quick, "a b", nil},
 		"resets during a read":   {&network{onCall: "resets"}, "read", quick, "a b", nil},

@@ -94,22 +94,26 @@ func (c *Claim) Attach(ctx context.Context, cluster string, number uint32, forme
 	if number == 0 || number > ids.MaxRunner {
 		return problem.Invalid("runnerNumber", "send a number from 1 to 16777215", "%d is out of range", number)
 	}
-	// The number first: a cluster that gives another one is not taken for the former.
-	for _, meta := range [][2]string{{metaNumber, strconv.FormatUint(uint64(number), 10)}, {metaCluster, cluster}} {
-		key, value := meta[0], meta[1]
-		have, err := c.journal.Meta(ctx, key)
-		if err != nil {
+	ownCluster, err := c.journal.Meta(ctx, metaCluster)
+	if err != nil {
+		return err
+	}
+	ownNumber, err := c.journal.Meta(ctx, metaNumber)
+	if err != nil {
+		return err
+	}
+	offered := strconv.FormatUint(uint64(number), 10)
+	switch {
+	case ownCluster != "" && ownCluster != cluster && !slices.Contains(former, ownCluster):
+		return problem.New(connect.CodeFailedPrecondition, problem.InvalidArgument,
+			"keep data_dir, and connect the runner to its own cluster or restore that cluster's snapshot into this one (docs/reference/cluster.md#another-cluster)",
+			"this runner's data_dir belongs to cluster %s, but the coordinator to cluster %s", ownCluster, cluster)
+	case ownNumber != "" && ownNumber != offered:
+		return problem.New(connect.CodeFailedPrecondition, problem.InvalidArgument, "keep this data_dir for its files, and give the runner a new one",
+			"this runner's %s is %s, not %s", metaNumber, ownNumber, offered)
+	case ownCluster != cluster || ownNumber != offered:
+		if err := c.journal.SetMeta(ctx, map[string]string{metaNumber: offered, metaCluster: cluster}); err != nil {
 			return err
-		}
-		goesOn := key == metaCluster && slices.Contains(former, have)
-		if have != "" && have != value && !goesOn {
-			return problem.New(connect.CodeFailedPrecondition, problem.InvalidArgument, "give the runner a new data_dir, or its old coordinator",
-				"this runner's %s is %s, not %s", key, have, value)
-		}
-		if have != value {
-			if err := c.journal.SetMeta(ctx, map[string]string{key: value}); err != nil {
-				return err
-			}
 		}
 	}
 	c.engine.SetNumber(number)

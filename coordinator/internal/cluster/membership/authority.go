@@ -79,6 +79,12 @@ func Found(dir, name string, hosts []string, me *pki.Identity, now func() time.T
 	return me.Install(cert, authority.PEM())
 }
 
+// Founding reports whether me is the certificate that Found made, and the cluster has not had a leader yet.
+func Founding(dir string, me *pki.Identity) bool {
+	first, err := founded(dir)
+	return err == nil && first != nil && first.GetClusterId() == me.Leaf().Cluster
+}
+
 // founded gives what found has made and the state has not taken yet, else nil.
 func founded(dir string) (*raftlogv1.InitAuthority, error) {
 	raw, err := os.ReadFile(filepath.Join(dir, authorityFile))

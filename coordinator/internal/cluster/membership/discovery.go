@@ -100,13 +100,23 @@ func (d Discovery) Run(ctx context.Context) {
 		}
 		endpoints := slices.Compact(slices.Sorted(slices.Values(append(hearsay, m.OtherEndpoints()...))))
 		var reached bool
-		if hearsay, reached = d.round(ctx, transport, endpoints); reached {
+		var failures []error
+		if hearsay, reached, failures = d.round(ctx, transport, endpoints); reached {
 			contact = time.Now()
 		} else if time.Since(contact) > lostAfter && ctx.Err() == nil {
-			m.Logger.WarnContext(ctx, "no other coordinator responds; if their addresses changed, list the new ones in cluster.join and restart", "tried", endpoints)
+			m.Logger.WarnContext(ctx, "no other coordinator responds; "+d.remedy(), "tried", endpoints, "error", errors.Join(failures...))
 			contact = time.Now().Add(time.Minute)
 		}
 	}
+}
+
+// remedy mentions cluster.join only on a member that has moved. The others need no change, because it calls them.
+func (d Discovery) remedy() string {
+	node := d.Members.Node
+	if server, _ := node.Server(node.ID); server.Address != node.Address {
+		return "if their addresses changed, list the new ones in cluster.join and restart"
+	}
+	return fmt.Sprintf("this cluster has %d members, of which a majority must run", len(node.Servers()))
 }
 
 func (d Discovery) settled() bool {
@@ -115,7 +125,7 @@ func (d Discovery) settled() bool {
 	return m.Leadership.LeaderEndpoint() != "" && server.Address == m.Node.Address && m.Node.Read().Member(m.Name).GetEndpoint() == m.Advertise
 }
 
-func (d Discovery) round(ctx context.Context, via http.RoundTripper, endpoints []string) (hearsay []string, reached bool) {
+func (d Discovery) round(ctx context.Context, via http.RoundTripper, endpoints []string) (hearsay []string, reached bool, failures []error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	var mu sync.Mutex
@@ -126,17 +136,17 @@ func (d Discovery) round(ctx context.Context, via http.RoundTripper, endpoints [
 		}
 		exchanges.Go(func() {
 			others, err := d.exchange(ctx, via, endpoint)
-			if err != nil {
-				d.Members.Logger.DebugContext(ctx, "exchange addresses", "endpoint", endpoint, "error", err)
-				return
-			}
 			mu.Lock()
 			defer mu.Unlock()
+			if err != nil {
+				failures = append(failures, fmt.Errorf("%s: %w", endpoint, err))
+				return
+			}
 			hearsay, reached = append(hearsay, others...), true
 		})
 	}
 	exchanges.Wait()
-	return hearsay, reached
+	return hearsay, reached, failures
 }
 
 func (d Discovery) exchange(ctx context.Context, via http.RoundTripper, endpoint string) (others []string, err error) {

@@ -175,8 +175,10 @@ func (c *Members) AnnounceSelf(ctx context.Context) {
 			led = time.Now()
 		}
 		known := c.Node.Read().Member(c.Name)
+		// Until Raft has dropped this member, the quorum may need its vote.
+		_, configured := c.Node.Server(c.Node.ID)
 		switch {
-		case known.GetRemoved() != nil && known.GetIncarnation() == c.Node.Incarnation:
+		case known.GetRemoved() != nil && known.GetIncarnation() == c.Node.Incarnation && !configured:
 			c.Node.EndFor(consensus.ErrRemoved)
 			return
 		case !sameMember(known, c.self()) || time.Since(led) > announceAlone:

@@ -33,6 +33,9 @@ func (c *Members) removeMember(ctx context.Context, name string) error {
 		}
 		return rpcerr.NotLeader("the coordinator to be removed was the leader and has now transferred leadership")
 	}
+	// A caller that gives up must not leave Raft with a voter whose record says that it was removed.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*configTimeout)
+	defer cancel()
 	if c.Node.Read().Member(name) != nil {
 		if _, err := c.Node.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RemoveMember{RemoveMember: &raftlogv1.RemoveMember{Name: name}}}); err != nil {
 			return err

@@ -58,7 +58,7 @@ class Failover:
                 unsent = isinstance(e, httpx.ConnectError | httpx.ConnectTimeout)
                 if self._pinned and unsent and _refused_tls(e):
                     raise SkerryError(f"{endpoint.url}: {UNPROVED}", reason=UNAVAILABLE, code="unavailable", retryable=False) from e
-                if left and (safe or unsent) and not _untrusted(e):
+                if left and (safe or unsent):
                     continue
                 raise (_unavailable({endpoint: e}) if unsent else lost(words(e))) from e
 
@@ -101,8 +101,6 @@ class Failover:
             try:
                 response = self._http.get(f"{endpoint.url}/readyz", timeout=timeout, extensions=self._trace(endpoint))
             except (httpx.RequestError, ssl.SSLError) as e:
-                if _untrusted(e):
-                    raise _unavailable({endpoint: e}) from e
                 failures[endpoint] = e
                 continue
             endpoint.responded()
@@ -152,7 +150,7 @@ def words(e: Exception) -> str:
 
 def _unavailable(failures: dict[Endpoint, Exception]) -> SkerryError:
     text = "; ".join(f"{endpoint.url}: {words(e)}" for endpoint, e in failures.items())
-    return SkerryError(text, reason=UNAVAILABLE, code="unavailable", retryable=not any(map(_untrusted, failures.values())))
+    return SkerryError(text, reason=UNAVAILABLE, code="unavailable", retryable=not all(map(_untrusted, failures.values())))
 
 
 def _refused_tls(e: BaseException | None) -> bool:
@@ -163,7 +161,7 @@ def _refused_tls(e: BaseException | None) -> bool:
 
 
 def _untrusted(e: BaseException | None) -> bool:
-    """Whether a certificate is at fault, which another endpoint must not hide."""
+    """Whether a certificate is at fault, which a retry does not fix."""
     while e is not None and not isinstance(e, ssl.SSLCertVerificationError):
         e = e.__cause__ or e.__context__
     return e is not None
