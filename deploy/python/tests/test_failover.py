@@ -78,13 +78,6 @@ class Failover(unittest.TestCase):
 
         self.every_way(check)
 
-    def test_an_untrusted_endpoint_is_passed_over(self) -> None:
-        with Between(ENDPOINT, CERTIFICATE) as foreign:
-            with skerry.Client(f"{foreign.endpoint},{ENDPOINT}") as client:
-                self.assertEqual(client.files.write_file(path=secrets.token_hex(), text="x").file.size, 1)
-            with skerry.Client(f"{foreign.endpoint},{foreign.endpoint}/") as client, self.assertRaisesRegex(skerry.SkerryError, "CERTIFICATE_VERIFY_FAILED"):
-                client.files.read_file(path="x")
-
     def test_a_command_runs_once_when_its_endpoint_hangs(self) -> None:
         def check(awaiting: bool, tls: tuple[str, str] | None, path: str) -> None:
             with Failing(ENDPOINT, tls) as first:

@@ -64,9 +64,15 @@ class Endpoints(unittest.TestCase):
         with Between(ENDPOINT, CERTIFICATE) as between:
             with skerry.Client(between.endpoint, ca_file=CERTIFICATE[0]) as client:
                 self.assertEqual(client.run("echo safe").stdout.text, "safe\n")
-            # Another endpoint does not hide that one is not who it should be.
-            for endpoints in (between.endpoint, f"{between.endpoint},{ENDPOINT}"):
-                self.assertFalse(self.refused(skerry.UNAVAILABLE, skerry.Client(endpoints)).retryable)
+            with Between(ENDPOINT, CERTIFICATE) as second:
+                for endpoints in (between.endpoint, f"{between.endpoint},{second.endpoint}"):
+                    self.assertFalse(self.refused(skerry.UNAVAILABLE, skerry.Client(endpoints)).retryable)
+            # The endpoint of another cluster is skipped, and does not make an outage of the others final.
+            with skerry.Client(f"{between.endpoint},{ENDPOINT}") as client:
+                self.assertEqual(client.run("echo next").stdout.text, "next\n")
+            outage = self.refused(skerry.UNAVAILABLE, skerry.Client(f"{between.endpoint},{DEAD}"))
+            self.assertTrue(outage.retryable)
+            self.assertIn("CERTIFICATE_VERIFY_FAILED", str(outage))
 
     def test_what_is_no_coordinator(self) -> None:
         seen = []
