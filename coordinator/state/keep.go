@@ -108,7 +108,7 @@ func (s *State) KeepTokens(from Reader, admin string) {
 		token = proto.CloneOf(token)
 		token.Parent, token.Depth = "", 0
 		p.put(tableTokens, token)
-		if agent := proto.CloneOf(from.Agent(token.GetSubject())); token.GetId() == admin && p.Agent(agent.GetName()) == nil {
+		if agent := proto.CloneOf(from.Agent(token.GetSubject())); token.GetId() == admin && agent != nil && p.Agent(agent.GetName()) == nil {
 			agent.Parent, agent.DefaultRunner = "", ""
 			p.put(tableAgents, agent)
 		}

@@ -206,3 +206,22 @@ func TestBackupAndRestoreRefuseWhatWouldLoseData(t *testing.T) {
 		t.Errorf("after the next backup: %q", got)
 	}
 }
+
+func TestI11ABackupThatFillsItsDiskLeavesTheEarlierOne(t *testing.T) {
+	t.Parallel()
+	a, dir := emptyCluster(t, "one"), t.TempDir()
+	devtest.MountTmpfs(t, dir, "256m")
+	c, token := a.Agent("ann")
+	c.Write(t, "f", "earlier")
+	mustCopy(t, a, "backup", dir)
+	output(t, c, "echo later >f; "+devtest.MakePayload)
+	for _, free := range []uint64{devtest.Payload / 2, 0} {
+		devtest.ShrinkDisk(t, dir, free)
+		a.Refuses("no space left", "cluster", "backup", dir)
+	}
+	fresh := emptyCluster(t, "one")
+	mustCopy(t, fresh, "restore", "--force", "--accept-loss", dir)
+	if got := fresh.Client(token).Read(t, "f"); got != "earlier" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -51,7 +51,8 @@ func (b Backups) Offer(ctx context.Context, have *backupv1.Item) (*backupv1.Item
 	case holder == "" && have.GetTree() != "":
 		return have, "", nil
 	case holder == "":
-		return nil, "", problem.New(connect.CodeFailedPrecondition, problem.NoRunner, "start its runner, or delete the image", "no connected runner has all of image %.200q", names[0].GetName())
+		return nil, "", problem.New(connect.CodeUnavailable, problem.NoRunner, "start its runner or let that finish loading it, or delete the image",
+			"no connected runner has all of image %.200q", names[0].GetName()).Retry()
 	}
 	listed, err := b.Replicas.Copier.finder.list(ctx, holder, &skerryv1.ListStoredImagesRequest{Agent: have.GetAgent(), Image: have.GetId()})
 	if err != nil {
