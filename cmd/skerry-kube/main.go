@@ -37,7 +37,7 @@ func coordinatorCommand(log *slog.Logger) *cobra.Command {
 	c := &cobra.Command{
 		Use: "coordinator", Short: "Run a coordinator, and keep the release's Secrets valid", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if pod.Secrets, err = kubeapi.InCluster(); err != nil {
+			if pod.API, err = kubeapi.InCluster(); err != nil {
 				return err
 			}
 			return pod.Run(cmd.Context())

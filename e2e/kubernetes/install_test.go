@@ -3,7 +3,6 @@
 package kubernetes
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -93,60 +92,4 @@ func TestAnOOMKillOrACrashLeavesThePod(t *testing.T) {
 	if e := ann.Wait(t, running.Id); e.State == skerryv1.StateCompleted || e.Verdict.Owner != "cluster" {
 		t.Errorf("a command that was killed with its pod is %s: %v", e.State, e.Verdict)
 	}
-}
-
-// These are the steps of docs/reference/kubernetes.md.
-func TestVolumesAndMembersChange(t *testing.T) {
-	r := install(t, "")
-	ann := r.agent("ann")
-	ann.Write(t, "a", "kept")
-	cluster := r.sh("skerry cluster status --json | jq -r .clusterId")
-	healthy := func(spare int) {
-		t.Helper()
-		r.awaitReady()
-		r.await("skerry cluster status", cluster, "is healthy")
-		r.await("skerry cluster members --json | jq '.members | length'", fmt.Sprint(1+2*spare))
-		r.await("SKERRY_TOKEN="+ann.token+" skerry file cat a", "kept")
-	}
-	lose := func(pod string) { r.sh("kubectl delete pvc --wait=false data-" + pod + "; kubectl delete pod " + pod) }
-
-	r.upgrade("--set coordinators.replicas=3")
-	healthy(1)
-	lose("skerry-coordinator-0")
-	r.await("kubectl logs skerry-coordinator-0", "already exists")
-	r.sh("skerry cluster remove skerry-coordinator-0")
-	healthy(1)
-
-	if _, err := r.try(`helm upgrade skerry "$CHART" --reuse-values --set coordinators.replicas=1`); err == nil || !strings.Contains(err.Error(), "would lose the quorum") {
-		t.Fatalf("fewer coordinators: %v", err)
-	}
-	r.sh(`for i in 2 1; do kubectl exec skerry-coordinator-0 -- skerry cluster remove skerry-coordinator-$i; done
-		kubectl scale statefulset skerry-coordinator --replicas 1`)
-	r.upgrade("--set coordinators.replicas=1")
-	healthy(0)
-
-	r.sh(`helm uninstall skerry --wait --cascade foreground; helm install skerry "$CHART" -f base.yaml --wait`)
-	r.connect()
-	healthy(0)
-
-	r.sh("skerry cluster snapshot cluster.snap")
-	lose("skerry-coordinator-0")
-	r.await("kubectl logs skerry-coordinator-0", "this release has the cluster "+cluster)
-	r.sh(`kubectl patch secret skerry-coordinator-join -p '{"data": null}'
-		kubectl wait --for condition=Ready pod/skerry-coordinator-0
-		kubectl cp cluster.snap skerry-coordinator-0:/tmp/
-		kubectl exec skerry-coordinator-0 -- skerry cluster restore --force /tmp/cluster.snap
-		kubectl exec skerry-runner-0 -- rm -r /var/lib/skerry/runnerd/tls`)
-	r.replace("skerry-runner-0")
-	r.connect()
-	r.await("SKERRY_TOKEN="+ann.token+" skerry file cat a", "kept")
-
-	lose("skerry-runner-0")
-	r.await("kubectl logs skerry-runner-0", "already exists")
-	r.sh("skerry runner remove --force skerry-runner-0")
-	r.await("skerry sh true")
-
-	r.sh("SKERRY_TOKEN=$(skerry token create --admin --agent root) skerry agent archive admin")
-	r.replace("skerry-coordinator-0")
-	r.connect()
 }

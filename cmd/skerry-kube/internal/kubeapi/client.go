@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -25,8 +26,8 @@ const Timeout = 15 * time.Second
 
 // Client reaches the objects of one namespace. A resource is a name such as "pods" or "jobs".
 type Client struct {
-	Namespace   string
-	core, batch *rest.RESTClient
+	Namespace         string
+	core, batch, apps *rest.RESTClient
 }
 
 // InCluster returns a client with the pod's service account and namespace.
@@ -45,7 +46,7 @@ func InCluster() (*Client, error) {
 // New returns a client of the server in cfg.
 func New(cfg rest.Config, namespace string) (_ *Client, err error) {
 	scheme := runtime.NewScheme()
-	if err := errors.Join(corev1.AddToScheme(scheme), batchv1.AddToScheme(scheme)); err != nil {
+	if err := errors.Join(corev1.AddToScheme(scheme), batchv1.AddToScheme(scheme), appsv1.AddToScheme(scheme)); err != nil {
 		return nil, err
 	}
 	cfg.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
@@ -59,14 +60,20 @@ func New(cfg rest.Config, namespace string) (_ *Client, err error) {
 	if c.core, err = group("/api", corev1.SchemeGroupVersion); err != nil {
 		return nil, err
 	}
+	if c.apps, err = group("/apis", appsv1.SchemeGroupVersion); err != nil {
+		return nil, err
+	}
 	c.batch, err = group("/apis", batchv1.SchemeGroupVersion)
 	return c, err
 }
 
 func (c *Client) request(verb, resource string) *rest.Request {
 	group := c.core
-	if resource == "jobs" {
+	switch resource {
+	case "jobs":
 		group = c.batch
+	case "statefulsets":
+		group = c.apps
 	}
 	return group.Verb(verb).Namespace(c.Namespace).Resource(resource)
 }
@@ -105,6 +112,29 @@ func (c *Client) Secret(ctx context.Context, name string) (*corev1.Secret, error
 // UpdateSecret fails if the Secret has changed since it was read.
 func (c *Client) UpdateSecret(ctx context.Context, secret *corev1.Secret) error {
 	return c.request(http.MethodPut, "secrets").Name(secret.Name).Body(secret).Do(ctx).Into(secret)
+}
+
+// Replicas returns how many pods a StatefulSet wants. That is 0 during an uninstall, which
+// deletes the StatefulSet, the pod's service account and its Role in any order.
+func (c *Client) Replicas(ctx context.Context, statefulSet string) (int, error) {
+	set := &appsv1.StatefulSet{}
+	err := c.Get(ctx, "statefulsets", statefulSet, set)
+	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) {
+		return 0, nil
+	}
+	if err != nil || set.DeletionTimestamp != nil {
+		return 0, err
+	}
+	return int(*set.Spec.Replicas), nil // the server sets a default
+}
+
+// HasClaim reports whether a PersistentVolumeClaim exists.
+func (c *Client) HasClaim(ctx context.Context, name string) (bool, error) {
+	err := c.Get(ctx, "persistentvolumeclaims", name, &corev1.PersistentVolumeClaim{})
+	if apierrors.IsNotFound(err) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // LogTail returns the last lines of a container's log.

@@ -1,87 +1,68 @@
 package member
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
-	"time"
-
-	"skerry.internal/cmd/skerry-kube/internal/secrets"
-	"skerry.internal/internal/base/atomicfile"
-	"skerry.internal/internal/base/pause"
-	"skerry.internal/proto/identity"
 )
 
-// Files in the data directory.
+const lostVolumeDocs = "see docs/reference/kubernetes.md#a-volume-is-lost"
+
+// volume is what a pod knows of a coordinator's volume.
+type volume int
+
 const (
-	// founderFile marks the volume on which the cluster was created, so that an interrupted first start continues.
-	founderFile = "founder"
-	tokenFile   = "join.token"
+	// volumeAbsent has no claim, and no pod is wanted for it.
+	volumeAbsent volume = iota
+	// volumeUnmounted has a claim, but no pod is wanted for it.
+	volumeUnmounted
+	// volumeSilent belongs to a wanted pod that does not respond.
+	volumeSilent
+	volumeEmpty
+	// volumeUsed has a cluster's data, which may be set aside.
+	volumeUsed
 )
 
-// awaitEntry returns the variables with which the coordinator creates, joins or rejoins its cluster.
-func (p *Pod) awaitEntry(ctx context.Context) ([]string, error) {
-	if err := os.MkdirAll(p.DataDir, 0o700); err != nil {
-		return nil, err
-	}
-	for last := ""; ; {
-		settings, err := p.entry(ctx)
-		if err == nil {
-			return settings, nil
-		}
-		if err.Error() != last {
-			p.Log.WarnContext(ctx, "the coordinator cannot start yet", "why", err)
-			last = err.Error()
-		}
-		if !pause.For(ctx, time.Second) {
-			return nil, err
-		}
-	}
+// entry is how a pod without a certificate gets one.
+type entry int
+
+const (
+	entryWait entry = iota
+	entryJoin
+	entryCreate
+)
+
+// situation is what a pod without a certificate knows of its release.
+type situation struct {
+	ordinal, wanted int
+	// cluster is the id in the release's Secrets, or "" if they are empty.
+	cluster string
+	// volumes are indexed by ordinal, and include the pod's own.
+	volumes []volume
 }
 
-func (p *Pod) entry(ctx context.Context) ([]string, error) {
-	founder, token := filepath.Join(p.DataDir, founderFile), filepath.Join(p.DataDir, tokenFile)
-	create := []string{"SKERRY_COORDINATOR_CLUSTER_BOOTSTRAP=true"}
-	join := []string{"SKERRY_COORDINATOR_CLUSTER_JOIN=" + strings.Join(p.Peers, ","), "SKERRY_COORDINATOR_CLUSTER_JOIN_TOKEN_FILE=" + token}
-	if exists(founder) {
-		return create, nil
+// decide returns an error, which says why, only with entryWait.
+func (s situation) decide() (entry, error) {
+	others := slices.Clone(s.volumes)
+	if s.ordinal < len(others) {
+		others[s.ordinal] = volumeAbsent
 	}
-	if exists(p.certificateFile()) {
-		return join, nil
-	}
-	secret, err := p.Secrets.Secret(ctx, secrets.JoinName(p.Release, identity.RoleCoordinator))
-	if err != nil {
-		return nil, err
-	}
-	cluster, running := secret.Data[secrets.ClusterKey], p.peerRuns(ctx)
+	silent, unmounted := slices.Index(others, volumeSilent), slices.Index(others, volumeUnmounted)
 	switch {
-	case running && len(secret.Data[secrets.TokenKey]) > 0:
-		return join, atomicfile.Write(token, secret.Data[secrets.TokenKey], 0o600)
-	case running || !strings.HasSuffix(p.Name, "-0"):
-		return nil, errors.New("it waits for a running coordinator and its join token")
-	case len(cluster) > 0:
-		return nil, fmt.Errorf("this release has the cluster %s, but this pod's volume is empty and no other coordinator responds; see docs/reference/kubernetes.md#a-volume-is-lost", cluster)
+	case s.ordinal >= s.wanted:
+		return entryWait, errors.New("the StatefulSet does not want this pod, or cannot be read")
+	case slices.Contains(others, volumeUsed):
+		return entryJoin, nil
+	case unmounted >= 0:
+		return entryWait, fmt.Errorf("this pod has no cluster, but the volume of coordinator %d may have one; set coordinators.replicas=%d, or %s", unmounted, len(s.volumes), lostVolumeDocs)
+	case s.cluster != "":
+		return entryWait, fmt.Errorf("this release has the cluster %s, but neither this pod nor another that responds has its data; %s", s.cluster, lostVolumeDocs)
+	case silent >= 0:
+		return entryWait, fmt.Errorf("it waits for coordinator %d, whose volume may have a cluster", silent)
+	case s.ordinal != 0:
+		return entryWait, errors.New("it waits for coordinator 0 to create the cluster")
+	case s.volumes[0] == volumeUsed:
+		return entryWait, errors.New("this pod was removed from a cluster, and no other has that cluster's data; " + lostVolumeDocs)
 	}
-	return create, atomicfile.Write(founder, nil, 0o600)
-}
-
-// peerRuns reports whether a coordinator listens. One that still waits for its entry does not.
-func (p *Pod) peerRuns(ctx context.Context) bool {
-	return slices.ContainsFunc(p.Peers, func(address string) bool {
-		conn, err := (&net.Dialer{Timeout: 2 * time.Second}).DialContext(ctx, "tcp", address)
-		if err == nil {
-			_ = conn.Close()
-		}
-		return err == nil
-	})
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
+	return entryCreate, nil
 }

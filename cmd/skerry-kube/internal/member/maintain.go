@@ -5,28 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
-	"skerry.internal/client"
 	"skerry.internal/cmd/skerry-kube/internal/secrets"
 	"skerry.internal/internal/base/pause"
-	"skerry.internal/proto/problem"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 const (
 	firstPause = 250 * time.Millisecond
 	// checkEvery is also how long failures stay out of the log, because a start has some.
 	checkEvery = 20 * time.Second
+	// optionalCall limits a call to Kubernetes that the pod can do without.
+	optionalCall = 2 * time.Second
 )
 
-// maintain keeps the pod's admin context valid until ctx ends, and on the leader also the release's Secrets.
+// maintain keeps the pod's admin context valid until ctx ends, and on the leader also the members and the release's Secrets.
 func (p *Pod) maintain(ctx context.Context) {
 	quiet := time.Now()
 	for wait := firstPause; pause.For(ctx, wait); {
@@ -44,61 +38,58 @@ func (p *Pod) maintain(ctx context.Context) {
 }
 
 func (p *Pod) check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, checkEvery)
-	defer cancel()
-	cfg, err := client.LoadConfig(client.Config{})
-	if err != nil {
-		if cfg, err = p.newContext(ctx); err != nil {
-			return err
-		}
-	}
-	api, err := client.New(cfg) // it reads the current CA
-	if err != nil {
+	if err := p.checkCluster(ctx); err != nil {
+		p.voting.Store(false)
 		return err
+	}
+	calls, cancel := context.WithTimeout(ctx, checkEvery)
+	defer cancel()
+	api, status, err := p.connect(calls)
+	if err != nil {
+		return p.explainOutage(ctx, err)
 	}
 	defer api.Close()
-	res, err := api.Cluster.GetClusterStatus(ctx, connect.NewRequest(&skerryv1.GetClusterStatusRequest{}))
-	if problem.Of(err).GetReason() == problem.Unauthenticated {
-		_, renewal := p.newContext(ctx)
-		return errors.Join(err, renewal)
-	} else if err != nil {
+	if err := p.keepOneToken(calls, api); err != nil {
 		return err
 	}
-	leads := res.Msg.Leader == p.Name
-	votes := func(m *skerryv1.ClusterMember) bool { return m.Name == p.Name && m.Role == "voter" && m.Healthy }
-	if !leads && !slices.ContainsFunc(res.Msg.Members, votes) {
+	leads := status.Leader == p.Name
+	if !leads && !isHealthyVoter(status.Members, p.Name) {
 		return errors.New("this coordinator is not a healthy voter")
 	}
 	p.voting.Store(true)
-	_ = os.Remove(filepath.Join(p.DataDir, tokenFile)) // only a pod that has just joined has one
+	for _, file := range []string{tokenFile, caFile} {
+		_ = os.Remove(filepath.Join(p.DataDir, file)) // only a pod that has just joined has them
+	}
 	if !leads {
 		return nil
 	}
-	return secrets.Keeper{Release: p.Release, ClusterID: res.Msg.ClusterId, Store: p.Secrets, Joins: api.Joins, Tokens: api.Tokens, Log: p.Log}.Refresh(ctx)
+	keeper := p.keeper(api)
+	keeper.ClusterID, keeper.Members = status.ClusterId, status.Members
+	return errors.Join(p.shrink(calls, api, status), keeper.Refresh(calls))
 }
 
-// newContext writes the context that skerry uses under kubectl exec.
-func (p *Pod) newContext(ctx context.Context) (client.Config, error) {
-	token, err := p.adminToken(ctx, "admin")
-	// An archived agent can get no token, and the pod would never be ready without one.
-	for n := 2; err != nil && strings.Contains(err.Error(), "was archived"); n++ {
-		token, err = p.adminToken(ctx, fmt.Sprint("admin-", n))
+// checkCluster fails if the volume and the release's Secrets belong to different clusters. Unreadable Secrets pass.
+func (p *Pod) checkCluster(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, optionalCall)
+	defer cancel()
+	keeper := p.keeper(nil)
+	if keeper.ClusterID, err = p.volumeCluster(); err != nil {
+		return err
 	}
-	if err != nil {
-		return client.Config{}, err
+	if err := keeper.CheckCluster(ctx); errors.Is(err, secrets.ErrOtherCluster) {
+		return err
 	}
-	cfg := client.Config{Endpoint: apiEndpoint, Token: token, CAFile: p.certificateFile()}
-	_, err = cfg.Save()
-	return cfg, err
+	return nil
 }
 
-func (p *Pod) adminToken(ctx context.Context, agent string) (string, error) {
-	var stderr strings.Builder
-	issue := exec.CommandContext(ctx, "coordinator", "admin-token", "--data-dir", p.DataDir, "--agent", agent)
-	issue.Stderr = &stderr
-	token, err := issue.Output()
-	if err != nil {
-		return "", fmt.Errorf("%w: %s", err, strings.TrimSpace(stderr.String()))
+// explainOutage names the value to set if the release has too few pods for a quorum.
+func (p *Pod) explainOutage(ctx context.Context, outage error) error {
+	ctx, cancel := context.WithTimeout(ctx, optionalCall)
+	defer cancel()
+	wanted, _ := p.wanted(ctx) // 0 if it is unknown
+	if members := p.volumeMembers(); wanted > 0 && wanted <= members/2 {
+		return fmt.Errorf("this volume's cluster has %d coordinators, but the release only %d; set coordinators.replicas=%d, and lower it again when all are ready: %w",
+			members, wanted, len(p.Peers), outage)
 	}
-	return strings.TrimSpace(string(token)), nil
+	return outage
 }

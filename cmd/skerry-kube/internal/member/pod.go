@@ -2,8 +2,12 @@
 //
 // # Design
 //
-// Only pod 0 creates a cluster, and only if neither the release's Secrets nor another pod show that there is one.
+// Only pod 0 creates a cluster, and only if the release's Secrets and all coordinators' volumes are known to be empty.
 // A lost volume therefore never leads to a second cluster. A pod that has its data starts without the Kubernetes API.
+//
+// The wanted number of members is the StatefulSet's replicas, because a rollback or a GitOps tool changes
+// that without running a template's checks. Kubernetes may end all pods together, so each terminating pod
+// keeps its coordinator running until the members beyond that number are removed. Zero removes nobody.
 //
 // Members advertise their DNS names, so a new pod address changes nothing in the log.
 //
@@ -19,12 +23,14 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
+	"skerry.internal/client"
 	"skerry.internal/cmd/skerry-kube/internal/kubeapi"
 	"skerry.internal/cmd/skerry-kube/internal/secrets"
 )
@@ -36,36 +42,70 @@ const (
 	readyAddress   = ":7423"
 )
 
+// exitRemoved is the status of a coordinator whose data is no longer a member's.
+const exitRemoved = 3
+
+// API has the objects of the release's namespace.
+type API interface {
+	secrets.Store
+	// Replicas returns 0 for a StatefulSet that is being deleted, is missing, or that this pod may not read.
+	Replicas(ctx context.Context, statefulSet string) (int, error)
+	HasClaim(ctx context.Context, name string) (bool, error)
+}
+
 // Pod is one coordinator's pod.
 type Pod struct {
 	Release, Name, DataDir string
-	// Peers has the host:port of each coordinator's API.
-	Peers   []string
-	Secrets secrets.Store
-	Log     *slog.Logger
+	// Peers has the host:port of each coordinator's API, by ordinal, for the largest number of pods.
+	Peers []string
+	API   API
+	Log   *slog.Logger
 
 	// voting is set once the coordinator has been a healthy voter.
 	voting atomic.Bool
 }
 
-// Run returns when the coordinator has exited. It forwards the end of ctx as SIGTERM.
+// Run returns when the coordinator has failed, or has stopped after the end of ctx. A removed coordinator joins again.
 func (p *Pod) Run(ctx context.Context) error {
-	settings, err := p.awaitEntry(ctx)
-	if err != nil {
-		return err
-	}
 	stopProbe, err := kubeapi.ServeProbe(p.Log, readyAddress, p.ready)
 	if err != nil {
 		return err
 	}
 	defer stopProbe()
+	for ctx.Err() == nil {
+		settings, err := p.awaitEntry(ctx)
+		if err != nil {
+			return err
+		}
+		err = p.runCoordinator(ctx, settings)
+		if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != exitRemoved {
+			return err
+		}
+		if err := p.setAside(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runCoordinator sends SIGTERM once ctx has ended and leave has returned.
+func (p *Pod) runCoordinator(ctx context.Context, settings []string) error {
+	defer p.voting.Store(false)
 	var beside sync.WaitGroup
 	defer beside.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	beside.Go(func() { p.maintain(ctx) })
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	maintaining, stopMaintaining := context.WithCancel(ctx)
+	defer stopMaintaining()
+	beside.Go(func() {
+		p.maintain(maintaining)
+		if ctx.Err() != nil {
+			p.leave(running)
+			stop()
+		}
+	})
 
-	daemon := exec.CommandContext(ctx, "coordinator", "--name", p.Name, "--data-dir", p.DataDir)
+	daemon := exec.CommandContext(running, "coordinator", "--name", p.Name, "--data-dir", p.DataDir)
 	daemon.Env, daemon.Stdout, daemon.Stderr = append(os.Environ(), settings...), os.Stdout, os.Stderr
 	daemon.Cancel = func() error { return daemon.Process.Signal(syscall.SIGTERM) }
 	if err := daemon.Run(); err != nil && !errors.Is(err, context.Canceled) {
@@ -75,6 +115,9 @@ func (p *Pod) Run(ctx context.Context) error {
 }
 
 func (p *Pod) ready() error {
+	if p.volumeIsEmpty() {
+		return errEmptyVolume
+	}
 	if !p.voting.Load() {
 		return errors.New("the coordinator is not a healthy voter yet")
 	}
@@ -89,4 +132,26 @@ func (p *Pod) ready() error {
 	return nil
 }
 
-func (p *Pod) certificateFile() string { return filepath.Join(p.DataDir, "tls", "identity.pem") }
+// keeper returns one without clients if api is nil.
+func (p *Pod) keeper(api *client.Client) secrets.Keeper {
+	k := secrets.Keeper{Release: p.Release, Store: p.API, Log: p.Log}
+	if api != nil {
+		k.Joins, k.Tokens = api.Joins, api.Tokens
+	}
+	return k
+}
+
+func (p *Pod) statefulSet() string { return p.Release + "-coordinator" }
+
+func (p *Pod) wanted(ctx context.Context) (int, error) { return p.API.Replicas(ctx, p.statefulSet()) }
+
+func (p *Pod) podName(ordinal int) string { return fmt.Sprint(p.statefulSet(), "-", ordinal) }
+
+// ordinal returns -1 for a member that is not a pod of this release.
+func (p *Pod) ordinal(name string) int {
+	n, err := strconv.Atoi(strings.TrimPrefix(name, p.statefulSet()+"-"))
+	if err != nil || name != p.podName(n) {
+		return -1
+	}
+	return n
+}

@@ -2,6 +2,9 @@
 //
 // The chart creates the Secrets without data, so no token is part of the values or of Helm's history.
 // The leading coordinator's pod fills them. A pod that mounts one does not start before that.
+//
+// A Secret or a volume can be lost while its token stays valid. Such tokens are recognized by their
+// descriptions, or a join token by its name pattern and number of uses, and are revoked.
 package secrets
 
 import (
@@ -49,10 +52,12 @@ func JoinName(release, role string) string { return release + "-" + role + "-joi
 // Keeper fills the Secrets of one release. Its clients have an admin's token.
 type Keeper struct {
 	Release, ClusterID string
-	Store              Store
-	Joins              skerryv1connect.JoinServiceClient
-	Tokens             skerryv1connect.TokenServiceClient
-	Log                *slog.Logger
+	// Members are the coordinators whose pods may have a token.
+	Members []*skerryv1.ClusterMember
+	Store   Store
+	Joins   skerryv1connect.JoinServiceClient
+	Tokens  skerryv1connect.TokenServiceClient
+	Log     *slog.Logger
 }
 
 // kind is the token of one Secret.
@@ -60,33 +65,80 @@ type kind struct {
 	secret string
 	valid  func(id string) bool
 	issue  func(ctx context.Context) (id, token string, err error)
+	// revokeOthers revokes the earlier tokens of the Secret. id is the one that it has, or "".
+	revokeOthers func(ctx context.Context, id string) error
 }
 
-// Refresh replaces each token that is missing or no longer works.
-func (k Keeper) Refresh(ctx context.Context) error {
+// ErrOtherCluster is wrapped by the error of a Keeper whose release belongs to another cluster.
+var ErrOtherCluster = errors.New("this pod belongs to another cluster than its release")
+
+// RecordedCluster returns the id of the release's cluster, or "" if the Secrets do not have one.
+func (k Keeper) RecordedCluster(ctx context.Context) (string, error) {
+	secret, err := k.Store.Secret(ctx, JoinName(k.Release, identity.RoleCoordinator))
+	if err != nil {
+		return "", err
+	}
+	return string(secret.Data[ClusterKey]), nil
+}
+
+// CheckCluster fails unless the Secrets are empty, or belong to ClusterID.
+func (k Keeper) CheckCluster(ctx context.Context) error {
+	recorded, err := k.RecordedCluster(ctx)
+	if err != nil || recorded == "" || recorded == k.ClusterID {
+		return err
+	}
+	return fmt.Errorf("%w: its volume has cluster %s, but the Secrets have %s; keep the volume, and see docs/reference/kubernetes.md#a-volume-has-another-cluster",
+		ErrOtherCluster, k.ClusterID, recorded)
+}
+
+// CoordinatorJoinToken returns the token in the Secret, or fails if the leader still has to replace it.
+func (k Keeper) CoordinatorJoinToken(ctx context.Context) ([]byte, error) {
+	authority, joins, err := k.joinState(ctx)
+	if err != nil {
+		return nil, err
+	}
+	token := k.join(identity.RoleCoordinator, "", joins, authority)
+	secret, err := k.Store.Secret(ctx, token.secret)
+	if err != nil {
+		return nil, err
+	}
+	if !token.valid(string(secret.Data[idKey])) {
+		return nil, fmt.Errorf("the leader has not replaced the token in the Secret %s", token.secret)
+	}
+	return secret.Data[TokenKey], nil
+}
+
+func (k Keeper) joinState(ctx context.Context) (*skerryv1.Authority, []*skerryv1.JoinToken, error) {
 	ca, err := k.Joins.GetAuthority(ctx, connect.NewRequest(&skerryv1.GetAuthorityRequest{}))
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	joins, err := k.Joins.ListJoinTokens(ctx, connect.NewRequest(&skerryv1.ListJoinTokensRequest{}))
 	if err != nil {
+		return nil, nil, err
+	}
+	return ca.Msg.GetAuthority(), joins.Msg.Tokens, nil
+}
+
+// Refresh replaces each token that is missing or no longer works, and revokes those that no Secret or member has.
+func (k Keeper) Refresh(ctx context.Context) error {
+	if err := k.CheckCluster(ctx); err != nil {
 		return err
 	}
-	tokens, err := k.Tokens.ListTokens(ctx, connect.NewRequest(&skerryv1.ListTokensRequest{}))
+	authority, joins, err := k.joinState(ctx)
 	if err != nil {
 		return err
 	}
-	own, err := k.Tokens.GetOwnToken(ctx, connect.NewRequest(&skerryv1.GetOwnTokenRequest{}))
+	own, tokens, err := k.tokenState(ctx)
 	if err != nil {
 		return err
 	}
-	authority := ca.Msg.GetAuthority()
-	var errs []error
+	errs := []error{k.revoke(ctx, tokens, k.ofFormerMember)}
 	for _, token := range []kind{
-		k.join(identity.RoleCoordinator, k.Release+"-coordinator-*", joins.Msg.Tokens, authority),
-		k.join(identity.RoleRunner, k.Release+"-runner-*,"+k.Release+"-storage-*", joins.Msg.Tokens, authority),
-		k.bearer(skerryv1.RoleAdmin, own.Msg.Token.GetSubject(), tokens.Msg.Tokens),
-		k.bearer(tokenrole.Metrics, "prometheus", tokens.Msg.Tokens),
+		k.join(identity.RoleCoordinator, k.Release+"-coordinator-*", joins, authority),
+		k.join(identity.RoleRunner, k.Release+"-runner-*,"+k.Release+"-storage-*", joins, authority),
+		k.bearer(skerryv1.RoleAdmin, own.GetSubject(), tokens),
+		k.bearer(tokenrole.Metrics, "prometheus", tokens),
 	} {
 		if err := k.fill(ctx, token, authority.GetAuthorities()); err != nil {
 			errs = append(errs, fmt.Errorf("Secret %s: %w", token.secret, err))
@@ -100,7 +152,14 @@ func (k Keeper) fill(ctx context.Context, token kind, ca []byte) error {
 	if err != nil {
 		return err
 	}
-	valid := len(secret.Data[TokenKey]) > 0 && token.valid(string(secret.Data[idKey]))
+	held := ""
+	if len(secret.Data[TokenKey]) > 0 {
+		held = string(secret.Data[idKey])
+	}
+	if err := token.revokeOthers(ctx, held); err != nil {
+		return err
+	}
+	valid := token.valid(held)
 	if valid && bytes.Equal(secret.Data[CAKey], ca) && string(secret.Data[ClusterKey]) == k.ClusterID {
 		return nil
 	}
@@ -135,6 +194,12 @@ func (k Keeper) join(role, names string, known []*skerryv1.JoinToken, authority 
 			}
 			return res.Msg.Token.GetId(), res.Msg.Secret, nil
 		},
+		revokeOthers: func(ctx context.Context, id string) error {
+			if id != "" {
+				return nil // a replaced token expires, because a pod may not have its successor yet
+			}
+			return k.revokeJoins(ctx, known, names)
+		},
 	}
 }
 
@@ -151,17 +216,21 @@ func admitsAll(t *skerryv1.JoinToken, authority *skerryv1.Authority) bool {
 
 func (k Keeper) bearer(role, subject string, known []*skerryv1.Token) kind {
 	name := k.Release + "-" + role
+	description := "in the Secret " + name
 	return kind{
 		secret: name,
 		valid: func(id string) bool {
 			return slices.ContainsFunc(known, func(t *skerryv1.Token) bool { return t.Id == id && t.Revoked == nil })
 		},
 		issue: func(ctx context.Context) (string, string, error) {
-			res, err := k.Tokens.CreateToken(ctx, connect.NewRequest(&skerryv1.CreateTokenRequest{Role: role, Subject: subject, Description: "in the Secret " + name}))
+			res, err := k.Tokens.CreateToken(ctx, connect.NewRequest(&skerryv1.CreateTokenRequest{Role: role, Subject: subject, Description: description}))
 			if err != nil {
 				return "", "", err
 			}
 			return res.Msg.Token.GetId(), res.Msg.Secret, nil
+		},
+		revokeOthers: func(ctx context.Context, id string) error {
+			return k.revoke(ctx, known, func(t *skerryv1.Token) bool { return t.Role == role && t.Description == description && t.Id != id })
 		},
 	}
 }

@@ -124,3 +124,60 @@ func TestAJoinTokenIsReplacedDaysBeforeItExpires(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyForgottenTokensAreRevoked(t *testing.T) {
+	api, _ := startCoordinator(t)
+	ctx, store := t.Context(), &memoryStore{data: map[string]map[string][]byte{}}
+	k := Keeper{Release: "s", ClusterID: "cl_1", Store: store, Joins: api.Joins, Tokens: api.Tokens, Log: slog.New(slog.DiscardHandler),
+		Members: []*skerryv1.ClusterMember{{Name: "s-coordinator-0"}, {Name: "s-coordinator-1"}}}
+	check(t, k.Refresh(ctx))
+	revoked := map[string]bool{}
+	for _, data := range store.data {
+		revoked[string(data[idKey])] = true
+	}
+	for _, c := range []struct {
+		role, description string
+		revoked           bool
+	}{
+		{"admin", inPod + "s-coordinator-0", true}, // on a lost volume
+		{"admin", inPod + "s-coordinator-1", false},
+		{"admin", inPod + "s-coordinator-2", true},
+		{"admin", inPod + "of-a-user", false},
+		{"admin", fromSocket + "s-coordinator-0", false},
+		{"admin", "in the Secret of-a-user", false},
+		{"agent", "in the Secret s-admin", false},
+		{"agent", inPod + "s-coordinator-2", false},
+	} {
+		res, err := api.Tokens.CreateToken(ctx, connect.NewRequest(&skerryv1.CreateTokenRequest{Role: c.role, Subject: "a-" + c.role, Description: c.description}))
+		check(t, err)
+		revoked[res.Msg.Token.Id] = c.revoked
+	}
+	_, err := api.Joins.CreateJoinToken(ctx, connect.NewRequest(&skerryv1.CreateJoinTokenRequest{Role: identity.RoleCoordinator, NamePattern: "s-coordinator-*"}))
+	check(t, err)
+
+	clear(store.data) // a reinstall
+	_, err = k.RefreshPod(ctx, "s-coordinator-0")
+	check(t, errors.Join(err, k.Refresh(ctx), k.Refresh(ctx)))
+	_, tokens, err := k.tokenState(ctx)
+	check(t, err)
+	for _, token := range tokens {
+		if got := token.Revoked != nil; got != revoked[token.Id] {
+			t.Errorf("the %s token %q is revoked: %t", token.Role, token.Description, got)
+		}
+	}
+	_, joins, err := k.joinState(ctx)
+	check(t, err)
+	for _, token := range joins {
+		if got := token.Revoked != nil; got != revoked[token.Id] {
+			t.Errorf("the join token %v is revoked: %t", token, got)
+		}
+	}
+}
+
+func TestTheSecretsOfAnotherClusterAreLeftAlone(t *testing.T) {
+	store := &memoryStore{data: map[string]map[string][]byte{"s-coordinator-join": {ClusterKey: []byte("cl_2")}}}
+	err := Keeper{Release: "s", ClusterID: "cl_1", Store: store}.Refresh(t.Context())
+	if !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), "cluster cl_1, but the Secrets have cl_2") {
+		t.Errorf("got %v", err)
+	}
+}

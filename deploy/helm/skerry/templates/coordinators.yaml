@@ -2,9 +2,6 @@
 {{- $name := print $release "-coordinator" }}
 {{- $domain := printf "%s.%s.svc" $name .Release.Namespace }}
 {{- $values := .Values.coordinators }}
-{{- if gt (lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int) (int $values.replicas) }}
-{{- fail "coordinators.replicas: fewer pods would lose the quorum; keep the number, or see docs/reference/kubernetes.md#change-the-number-of-pods" }}
-{{- end }}
 {{- $host := include "skerry.host" . }}
 {{- $names := concat (list $release (trimSuffix ".svc" $host) $host (print $host ".cluster.local")) .Values.service.externalNames (dig "tls" "names" list $values.config) }}
 {{- $own := dict "data_dir" "/var/lib/skerry/coordinator" "listen" ":7420" "metrics_listen" ":7421" "cluster" (dict "listen" ":7422") "tls" (dict "names" $names) }}

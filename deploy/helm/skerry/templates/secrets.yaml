@@ -16,3 +16,13 @@ rules:
       {{- range $secrets }}
       - {{ include "skerry.name" $ }}-{{ . }}
       {{- end }}
+  {{- /* How many coordinators are wanted, and whether a volume without a pod may have the cluster. */}}
+  {{- $set := print (include "skerry.name" .) "-coordinator" }}
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    verbs: [get]
+    resourceNames: [{{ $set }}]
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [get]
+    resourceNames: [data-{{ $set }}-1, data-{{ $set }}-2]
