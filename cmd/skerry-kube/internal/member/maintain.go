@@ -64,7 +64,7 @@ func (p *Pod) check(ctx context.Context) error {
 		return nil
 	}
 	keeper := p.keeper(api)
-	keeper.ClusterID, keeper.Members = status.ClusterId, status.Members
+	keeper.ClusterID = status.ClusterId
 	return errors.Join(p.shrink(calls, api, status), keeper.Refresh(calls))
 }
 

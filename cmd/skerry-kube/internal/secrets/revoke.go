@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/proto/identity"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -47,10 +48,13 @@ func podOf(t *skerryv1.Token) string {
 	return ""
 }
 
-func (k Keeper) ofFormerMember(t *skerryv1.Token) bool {
-	pod := podOf(t)
-	isMember := slices.ContainsFunc(k.Members, func(m *skerryv1.ClusterMember) bool { return m.Name == pod })
-	return strings.HasPrefix(pod, k.Release+"-coordinator-") && !isMember
+// isFormerMember reports whether pod is a coordinator of the release that has no accepted certificate.
+func (k Keeper) isFormerMember(pod string, authority *skerryv1.Authority) bool {
+	certifies := func(h *skerryv1.CertificateHolder) bool {
+		accepted := h.Denied == nil || h.Issued.AsTime().After(h.Denied.AsTime())
+		return h.Role == identity.RoleCoordinator && h.Name == pod && accepted
+	}
+	return strings.HasPrefix(pod, k.Release+"-coordinator-") && !slices.ContainsFunc(authority.Holders, certifies)
 }
 
 func (k Keeper) tokenState(ctx context.Context) (own *skerryv1.Token, all []*skerryv1.Token, _ error) {

@@ -52,12 +52,10 @@ func JoinName(release, role string) string { return release + "-" + role + "-joi
 // Keeper fills the Secrets of one release. Its clients have an admin's token.
 type Keeper struct {
 	Release, ClusterID string
-	// Members are the coordinators whose pods may have a token.
-	Members []*skerryv1.ClusterMember
-	Store   Store
-	Joins   skerryv1connect.JoinServiceClient
-	Tokens  skerryv1connect.TokenServiceClient
-	Log     *slog.Logger
+	Store              Store
+	Joins              skerryv1connect.JoinServiceClient
+	Tokens             skerryv1connect.TokenServiceClient
+	Log                *slog.Logger
 }
 
 // kind is the token of one Secret.
@@ -125,15 +123,16 @@ func (k Keeper) Refresh(ctx context.Context) error {
 	if err := k.CheckCluster(ctx); err != nil {
 		return err
 	}
-	authority, joins, err := k.joinState(ctx)
-	if err != nil {
-		return err
-	}
+	// The tokens are read first, so that the pod of each is already among the CA's holders.
 	own, tokens, err := k.tokenState(ctx)
 	if err != nil {
 		return err
 	}
-	errs := []error{k.revoke(ctx, tokens, k.ofFormerMember)}
+	authority, joins, err := k.joinState(ctx)
+	if err != nil {
+		return err
+	}
+	errs := []error{k.revoke(ctx, tokens, func(t *skerryv1.Token) bool { return k.isFormerMember(podOf(t), authority) })}
 	for _, token := range []kind{
 		k.join(identity.RoleCoordinator, k.Release+"-coordinator-*", joins, authority),
 		k.join(identity.RoleRunner, k.Release+"-runner-*,"+k.Release+"-storage-*", joins, authority),

@@ -126,11 +126,22 @@ func TestAJoinTokenIsReplacedDaysBeforeItExpires(t *testing.T) {
 }
 
 func TestOnlyForgottenTokensAreRevoked(t *testing.T) {
-	api, _ := startCoordinator(t)
+	api, endpoint := startCoordinator(t)
 	ctx, store := t.Context(), &memoryStore{data: map[string]map[string][]byte{}}
-	k := Keeper{Release: "s", ClusterID: "cl_1", Store: store, Joins: api.Joins, Tokens: api.Tokens, Log: slog.New(slog.DiscardHandler),
-		Members: []*skerryv1.ClusterMember{{Name: "s-coordinator-0"}, {Name: "s-coordinator-1"}}}
+	k := Keeper{Release: "s", ClusterID: "cl_1", Store: store, Joins: api.Joins, Tokens: api.Tokens, Log: slog.New(slog.DiscardHandler)}
 	check(t, k.Refresh(ctx))
+	joinToken, err := k.CoordinatorJoinToken(ctx)
+	check(t, err)
+	for _, name := range []string{"s-coordinator-0", "s-coordinator-1", "s-coordinator-2"} {
+		id, err := identity.Open(t.TempDir())
+		check(t, err)
+		check(t, enroll.Join(ctx, id, string(joinToken), enroll.Config{Name: name, Endpoints: func() []string { return []string{endpoint} }, Logger: k.Log}))
+	}
+	_, err = api.Joins.DenyMember(ctx, connect.NewRequest(&skerryv1.DenyMemberRequest{Role: identity.RoleCoordinator, Name: "s-coordinator-2"}))
+	check(t, err)
+	if _, err := k.CoordinatorJoinToken(ctx); err == nil {
+		t.Error("a removed pod got a token that refuses it")
+	}
 	revoked := map[string]bool{}
 	for _, data := range store.data {
 		revoked[string(data[idKey])] = true
@@ -152,7 +163,7 @@ func TestOnlyForgottenTokensAreRevoked(t *testing.T) {
 		check(t, err)
 		revoked[res.Msg.Token.Id] = c.revoked
 	}
-	_, err := api.Joins.CreateJoinToken(ctx, connect.NewRequest(&skerryv1.CreateJoinTokenRequest{Role: identity.RoleCoordinator, NamePattern: "s-coordinator-*"}))
+	_, err = api.Joins.CreateJoinToken(ctx, connect.NewRequest(&skerryv1.CreateJoinTokenRequest{Role: identity.RoleCoordinator, NamePattern: "s-coordinator-*"}))
 	check(t, err)
 
 	clear(store.data) // a reinstall
