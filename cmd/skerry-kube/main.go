@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +26,7 @@ func main() {
 	defer stop()
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	root := &cobra.Command{Use: "skerry-kube", Short: "Run parts of Skerry's Helm chart", Version: version, SilenceUsage: true, SilenceErrors: true}
-	root.AddCommand(coordinatorCommand(log), provisionCommand(log))
+	root.AddCommand(coordinatorCommand(log), provisionCommand(log), hookCommand(log))
 	if err := cliflag.Adapt(root).ExecuteContext(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "skerry-kube:", err)
 		os.Exit(1)
@@ -40,6 +41,12 @@ func coordinatorCommand(log *slog.Logger) *cobra.Command {
 			if pod.API, err = kubeapi.InCluster(); err != nil {
 				return err
 			}
+			handover, _ := time.ParseDuration(os.Getenv("POD_HANDOVER")) // an older chart has no hooks
+			stop, err := servePreStop(cmd.Context(), log, handover)
+			if err != nil {
+				return err
+			}
+			defer stop()
 			return pod.Run(cmd.Context())
 		},
 	}

@@ -61,7 +61,7 @@ func newRelease(t testing.TB) *release {
 			t.Log(out)
 		}
 		// The kubelet does not shorten a grace period that has begun.
-		r.sh("helm uninstall skerry --cascade orphan --wait; kubectl delete pods --all --grace-period 1; kubectl delete --wait=false namespace " + r.namespace)
+		r.sh("helm uninstall skerry --no-hooks --ignore-not-found --cascade orphan --wait; kubectl delete pods --all --grace-period 1; kubectl delete --wait=false namespace " + r.namespace)
 	})
 	return r
 }

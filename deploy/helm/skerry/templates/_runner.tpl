@@ -15,6 +15,8 @@ spec:
   automountServiceAccountToken: false
   {{- if eq .component "runner" }}
   terminationGracePeriodSeconds: {{ add .values.drainSeconds 120 }}
+  {{- else if eq .component "storage" }}
+  {{ include "skerry.outlastGrace" .root }}
   {{- end }}
   {{- if not .values.privileged }}
   {{ include "skerry.user" . }}
@@ -29,6 +31,7 @@ spec:
       resources: {{ toJson $resources }}
       {{- if eq .component "storage" }}
       {{ include "skerry.restricted" . }}
+      lifecycle: {preStop: {exec: {command: [skerry-kube, hook, pre-stop, {{ $name }}-coordinator.{{ .root.Release.Namespace }}.svc]}}}
       {{- else if .values.privileged }}
       securityContext: {privileged: true, runAsUser: 0}
       {{- else }}

@@ -29,6 +29,7 @@ spec:
     spec:
       {{- include "skerry.podSettings" $part | nindent 6 }}
       serviceAccountName: {{ $name }}
+      {{ include "skerry.outlastGrace" . }}
       {{ include "skerry.user" $part }}
       {{- if not $values.affinity }}
       affinity:
@@ -55,9 +56,11 @@ spec:
             {{- end }}
           resources: {{ toJson $values.resources }}
           {{ include "skerry.restricted" $part }}
+          lifecycle: {preStop: {exec: {command: [skerry-kube, hook, pre-stop, 127.0.0.1]}}}
           workingDir: /tmp
           env:
             - {name: HOME, value: /var/lib/skerry}
+            - {name: POD_HANDOVER, value: {{ include "skerry.handover" . }}s}
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: SKERRY_COORDINATOR_ADVERTISE, value: "https://$(POD_NAME).{{ $domain }}:7420"}
             - {name: SKERRY_COORDINATOR_CLUSTER_ADVERTISE, value: "$(POD_NAME).{{ $domain }}:7422"}
