@@ -191,7 +191,7 @@ func (c *packCompression) checkSpace(l packindex.Loc) error {
 	}
 	c.spaceUntil = l.End() + reserveBytes/4
 	var fs unix.Statfs_t
-	if unix.Statfs(c.store.dir, &fs) == nil && fs.Blocks > 0 && fs.Bavail*uint64(fs.Bsize) < l.Stored+reserveBytes {
+	if c.store.Statfs(c.store.dir, &fs) == nil && fs.Blocks > 0 && fs.Bavail*uint64(fs.Bsize) < l.Stored+reserveBytes {
 		return unix.ENOSPC
 	}
 	return nil

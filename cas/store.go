@@ -44,6 +44,8 @@ type Config struct {
 	RecoverMeta bool
 	// Tracking is TrackingAuto by default.
 	Tracking Tracking
+	// Statfs replaces unix.Statfs, for a store that may use only a part of its file system.
+	Statfs func(path string, fs *unix.Statfs_t) error
 
 	faults      fault.Hook
 	mergeByHand bool // index runs are merged by mergeIndex only, for tests

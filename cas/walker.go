@@ -126,16 +126,24 @@ func (w *walker) put(kind Kind, d Digest, content []byte) error {
 	if w.opt.KeepFree <= 0 || stored>>20 == (stored-size)>>20 {
 		return nil
 	}
-	if floor := w.floor(); w.store.freeBytes() < floor {
+	if floor := w.floor(); w.store.freeBytes() <= floor {
 		return &SpaceError{Need: floor + stored}
 	}
 	return nil
 }
 
+// Statfs describes the file system of path, as far as Config.Statfs lets the store's owner use it.
+func (s *Store) Statfs(path string, fs *unix.Statfs_t) error {
+	if s.cfg.Statfs != nil {
+		return s.cfg.Statfs(path, fs)
+	}
+	return unix.Statfs(path, fs)
+}
+
 // freeBytes returns the largest number if the free space is unknown.
 func (s *Store) freeBytes() int64 {
 	var fs unix.Statfs_t
-	if unix.Statfs(s.dir, &fs) != nil {
+	if s.Statfs(s.dir, &fs) != nil {
 		return math.MaxInt64
 	}
 	return int64(fs.Bavail) * fs.Bsize

@@ -167,6 +167,11 @@ type Store struct {
 	MinFree config.Bytes `yaml:"min_free"`
 	// New work is refused when that file system has fewer free inodes than this.
 	MinFreeInodes uint64 `yaml:"min_free_inodes"`
+	// The percentage of that file system's bytes and inodes that does not count as free. A pod on its node's disk has a default of up to 15.
+	MinFreePercent uint64 `yaml:"min_free_percent"`
+	// The most space that data_dir may take, including min_free. Beyond it, the runner removes a command's largest new files; see
+	// docs/reference/disk-space.md. 0 means unlimited. In a pilot's pod, the default follows limits.ephemeral-storage.
+	DiskLimit config.Bytes `yaml:"disk_limit"`
 	// How snapshots find changed files: auto (fanotify where permitted, else inotify), inotify, or off (walk the whole workspace).
 	ChangeTracking string `yaml:"change_tracking"`
 }
@@ -262,6 +267,10 @@ func (c Config) Validate() error {
 		return &config.FieldError{Field: "store.keep_snapshots", Problem: "must be 0 (all) or at least 2", Remedy: "use the default, 1000"}
 	case c.Store.DropIdleAfter != 0 && c.Store.DropIdleAfter.D() < time.Second:
 		return &config.FieldError{Field: "store.drop_idle_after", Problem: "must be 0 (never) or at least 1s", Remedy: "use 24h"}
+	case c.Store.MinFreePercent > 99:
+		return &config.FieldError{Field: "store.min_free_percent", Problem: "must be below 100", Remedy: "use 15, or 0 to turn it off"}
+	case c.Store.DiskLimit > 0 && c.Store.DiskLimit/2 < c.Store.MinFree:
+		return &config.FieldError{Field: "store.disk_limit", Problem: "must be at least twice store.min_free", Remedy: "lower store.min_free, or raise the limit (in a pod, limits.ephemeral-storage)"}
 	case c.Store.MinSnapshots < 2:
 		return &config.FieldError{Field: "store.min_snapshots", Problem: "must be at least 2", Remedy: "use the default, 10"}
 	case c.Store.CollectEvery < 0 || c.Store.ScrubEvery < 0:
@@ -337,6 +346,13 @@ func (s Store) upkeep() upkeep.Config {
 	if s.KeepSnapshots > 0 {
 		s.MinSnapshots = min(s.MinSnapshots, s.KeepSnapshots)
 	}
-	return upkeep.Config{CollectEvery: s.CollectEvery.D(), KeepSnapshots: s.KeepSnapshots, MinSnapshots: s.MinSnapshots,
+	var within string
+	if s.DiskLimit > 0 {
+		within += fmt.Sprintf(", within the %d bytes of store.disk_limit", s.DiskLimit)
+	}
+	if s.MinFreePercent > 0 {
+		within += fmt.Sprintf(", besides the %d%% of store.min_free_percent", s.MinFreePercent)
+	}
+	return upkeep.Config{Within: within, CollectEvery: s.CollectEvery.D(), KeepSnapshots: s.KeepSnapshots, MinSnapshots: s.MinSnapshots,
 		ScrubEvery: s.ScrubEvery.D(), ScrubRate: int64(s.ScrubRate), MaxBytes: int64(s.MaxBytes), MaxObjects: int64(s.MaxObjects), MinFree: int64(s.MinFree), MinFreeInodes: int64(s.MinFreeInodes)}
 }

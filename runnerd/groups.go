@@ -11,6 +11,7 @@ import (
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/cluster"
+	"skerry.internal/runnerd/internal/disk/diskuse"
 	"skerry.internal/runnerd/internal/exec"
 	"skerry.internal/runnerd/internal/exec/launch"
 	"skerry.internal/runnerd/internal/host"
@@ -56,7 +57,9 @@ func (d *Daemon) openCluster(context.Context) error {
 }
 
 func (d *Daemon) openDisk(ctx context.Context) error {
-	return d.disk.Open(ctx, cas.Tracking(d.cfg.Store.ChangeTracking), d.cfg.Store.upkeep())
+	s := d.cfg.Store
+	budget := &diskuse.Budget{Dir: d.cfg.DataDir, Limit: int64(s.DiskLimit), FreePercent: s.MinFreePercent}
+	return d.disk.Open(ctx, cas.Tracking(s.ChangeTracking), s.upkeep(), budget)
 }
 
 func (d *Daemon) openFiles(context.Context) error {

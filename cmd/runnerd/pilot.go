@@ -99,6 +99,9 @@ func (o *pilotOptions) chosenScheduler() (pilot.Scheduler, error) {
 func (o *pilotOptions) load(endpoints []string) (cfg runnerd.Config, err error) {
 	cfg = runnerd.DefaultConfig()
 	cfg.Name, cfg.MetricsListen = o.Name, "" // Prometheus reads a pilot through its link
+	if o.scheduler == "kubernetes" {
+		pod.DiskDefaults(&cfg.Store, o.scratch)
+	}
 	if err := config.Load(&cfg, config.Source{Path: o.config, EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ()}); err != nil {
 		return cfg, err
 	}

@@ -53,10 +53,9 @@ func podCommand() *cobra.Command {
 	return c
 }
 
-func podConfig(path string) (runnerd.Config, config.Source, error) {
-	cfg, src := runnerd.DefaultConfig(), config.Source{Path: path, EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ()}
-	err := config.Load(&cfg, src)
-	return cfg, src.Again(), err
+func loadPodConfig(cfg *runnerd.Config, path string) (config.Source, error) {
+	src := config.Source{Path: path, EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ()}
+	return src.Again(), config.Load(cfg, src)
 }
 
 func (o *podOptions) run(cmd *cobra.Command, _ []string) error {
@@ -64,8 +63,8 @@ func (o *podOptions) run(cmd *cobra.Command, _ []string) error {
 	if err := pod.Require(); err != nil {
 		return err
 	}
-	cfg, _, err := podConfig(o.config)
-	if err != nil {
+	cfg := runnerd.DefaultConfig()
+	if _, err := loadPodConfig(&cfg, o.config); err != nil {
 		return err
 	}
 	log := cfg.Log.New(os.Stderr)
@@ -90,10 +89,18 @@ func (o *podOptions) confine(ctx context.Context, cfg runnerd.Config) error {
 	if err != nil {
 		return fmt.Errorf("devices: %w", err)
 	}
+	withDisk := runnerd.DefaultConfig()
+	if !cfg.StorageOnly { // a guess at the kubelet's threshold must not refuse a handover
+		pod.DiskDefaults(&withDisk.Store, cfg.DataDir)
+	}
+	if _, err := loadPodConfig(&withDisk, o.config); err != nil {
+		return err
+	}
 	for key, value := range map[string]string{
-		"NPU_DRIVERS":    strings.Join(own.Drivers, ","),
-		"NPU_ONLY":       strings.Join(own.Only, ","),
-		"RESOURCES_CPUS": fmt.Sprint(cmp.Or(cfg.Resources.CPUs, float64(o.cpus))),
+		"STORE_MIN_FREE_PERCENT": fmt.Sprint(withDisk.Store.MinFreePercent),
+		"NPU_DRIVERS":            strings.Join(own.Drivers, ","),
+		"NPU_ONLY":               strings.Join(own.Only, ","),
+		"RESOURCES_CPUS":         fmt.Sprint(cmp.Or(cfg.Resources.CPUs, float64(o.cpus))),
 	} {
 		if err := os.Setenv(runnerd.EnvPrefix+key, value); err != nil {
 			return err
@@ -124,7 +131,8 @@ func podDaemonCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: podDaemon + " CONFIG DRAIN", Hidden: true, Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, src, err := podConfig(args[0])
+			cfg := runnerd.DefaultConfig()
+			src, err := loadPodConfig(&cfg, args[0])
 			if err != nil {
 				return err
 			}

@@ -12,7 +12,7 @@ import (
 
 func TestOneInstallIsEnough(t *testing.T) {
 	r := newRelease(t)
-	r.sh(`helm install skerry "$CHART" --set runners.devices.count=8 --wait`)
+	r.sh(`helm install skerry "$CHART" --set runners.devices.count=8,runners.config.store.min_free_percent=0 --wait`)
 	devtest.WantTexts(t, r.sh(`kubectl exec skerry-coordinator-0 -- skerry sh --npu 1 'npu-smi info'`), "910B")
 	if out, err := r.try("helm test skerry --logs"); err == nil || !strings.Contains(out, "cannot load the CANN toolkit") || !strings.Contains(out, "1 failed, 0 not run") {
 		t.Errorf("only CANN is missing, but the check says: %s", out)

@@ -19,11 +19,11 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// baseValues fit several pods on a small node.
+// baseValues fit several pods on a small node, whose disk may be nearly full.
 const baseValues = `
 service: {type: NodePort, externalNames: [10.244.0.1]}
-runners: {drainSeconds: 10}
-poolDefaults: {resources: {requests: {cpu: 50m}}}
+runners: {drainSeconds: 10, config: {store: {min_free_percent: 0}}}
+poolDefaults: {resources: {requests: {cpu: 50m}}, config: {store: {min_free_percent: 0}}}
 `
 
 // release is the chart in a namespace of its own.
@@ -139,7 +139,12 @@ type agent struct {
 
 func (r *release) agent(name string, selector ...string) agent {
 	r.t.Helper()
-	token := r.sh("skerry token create --agent " + name)
+	return r.agentWith(r.sh("skerry token create --agent "+name), selector...)
+}
+
+// agentWith connects to the release's current address.
+func (r *release) agentWith(token string, selector ...string) agent {
+	r.t.Helper()
 	c, err := client.New(client.Config{Endpoint: r.sh("echo $SKERRY_ENDPOINT"), CAFile: r.sh("echo $SKERRY_CA_FILE"), Token: token})
 	if err != nil {
 		r.t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/runnerd/workspace"
@@ -92,6 +93,10 @@ func (e *Engine) supervise(x *live.Execution) (end finished, ok bool) {
 // commit commits and records an execution's end. No other commit comes between the two, so that
 // after a crash the latest commits still name the execution.
 func (e *Engine) commit(x *live.Execution, end finished) {
+	overflow := e.Runtime.Overflow
+	if overflow != nil {
+		overflow.Relieve(e.ctx)
+	}
 	unlock, ok := x.Plan.Files.Lock(e.ctx)
 	defer unlock()
 	if !ok {
@@ -103,7 +108,18 @@ func (e *Engine) commit(x *live.Execution, end finished) {
 	}
 	e.step("committed")
 	end.Exit = overQuota(end.Exit, committed)
+	if overflow != nil {
+		end.Exit = overDiskLimit(end.Exit, overflow.Verdict(x.ID))
+	}
 	e.finish(x, end, committed)
+}
+
+// overDiskLimit is the verdict of a command that has lost files, unless detail is empty. It may have ended by itself.
+func overDiskLimit(exit supervisor.Exit, detail string) supervisor.Exit {
+	if detail != "" {
+		exit.Kind, exit.Limit, exit.Cause, exit.Detail = supervisor.KindQuotaExceeded, "disk_limit", ending.Disk, detail
+	}
+	return exit
 }
 
 // overQuota is the verdict of a command that ended by itself and left its

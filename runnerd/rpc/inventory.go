@@ -16,7 +16,7 @@ import (
 
 // inventory is what the runner reports to placement.
 type inventory struct {
-	data          string
+	data          dataDisk
 	engine        *execution.Engine
 	environments  *envmgr.Service
 	devices       *devices.Devices

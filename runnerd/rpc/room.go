@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/cas"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/host/hostmemory"
 )
@@ -24,33 +25,39 @@ type hostRoom struct {
 	read, diskRead time.Time
 }
 
-func (h *hostRoom) diskJumped(dir string) bool {
+func (h *hostRoom) diskJumped(disk dataDisk) bool {
 	if time.Since(h.diskRead) < diskEvery {
 		return false
 	}
 	h.diskRead = time.Now()
-	size, free := diskSpace(dir)
+	size, free := disk.space()
 	return max(free, h.now.GetDiskFree())-min(free, h.now.GetDiskFree()) > size/100*diskJump
 }
 
-// diskSpace returns zeros after an error.
-func diskSpace(dir string) (size, free uint64) {
+// dataDisk is the runner's part of the file system that has dir.
+type dataDisk struct {
+	store *cas.Store
+	dir   string
+}
+
+// space returns zeros after an error.
+func (d dataDisk) space() (size, free uint64) {
 	var fs unix.Statfs_t
-	if unix.Statfs(dir, &fs) != nil {
+	if d.store.Statfs(d.dir, &fs) != nil {
 		return 0, 0
 	}
 	return fs.Blocks * uint64(fs.Bsize), fs.Bavail * uint64(fs.Bsize)
 }
 
-func (h *hostRoom) get(dir string) *skerryv1.HostRoom {
-	if h.now != nil && time.Since(h.read) < roomEvery && !h.diskJumped(dir) {
+func (h *hostRoom) get(disk dataDisk) *skerryv1.HostRoom {
+	if h.now != nil && time.Since(h.read) < roomEvery && !h.diskJumped(disk) {
 		return h.now
 	}
 	h.now, h.read = &skerryv1.HostRoom{}, time.Now()
 	memory := hostmemory.FindAllocation()
 	h.now.Memory, h.now.MemoryFree = uint64(memory.Size), uint64(memory.Free())
 	h.now.Load, h.now.Cpus = loadAverage()
-	h.now.Disk, h.now.DiskFree = diskSpace(dir)
+	h.now.Disk, h.now.DiskFree = disk.space()
 	h.now.MemoryFree, h.now.DiskFree = hundredth(h.now.MemoryFree, h.now.Memory), hundredth(h.now.DiskFree, h.now.Disk)
 	return h.now
 }

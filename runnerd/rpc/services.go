@@ -251,7 +251,7 @@ func (s *Services) control() control {
 	return control{instance: c.Instance, attached: c.Attached, watched: c.Watched, refresh: c.Refresh, coordinators: c.Coordinators,
 		engine: s.engine, journal: c.Journal, workspaces: s.workspaces, status: s.status, log: s.log,
 		runner: &skerryv1.Runner{Name: c.Name, State: skerryv1.RunnerUp, Tier: c.Tier, Labels: c.Labels, StorageOnly: c.StorageOnly, Version: c.Version, Slots: uint32(c.Slots)},
-		inventory: inventory{c.Data, s.engine, c.Environments, c.Devices, c.Workers, c.ToolServices, c.Damage, c.LaunchProblem, c.OwnDrain, s.current, &s.polled, s.submitter(),
+		inventory: inventory{dataDisk{s.store, c.Data}, s.engine, c.Environments, c.Devices, c.Workers, c.ToolServices, c.Damage, c.LaunchProblem, c.OwnDrain, s.current, &s.polled, s.submitter(),
 			scheduling{c.Scheduling, c.Devices, c.Workloads, s.current}}}
 }
 

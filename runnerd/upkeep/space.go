@@ -43,7 +43,7 @@ func (s *spaceWatch) get(ctx context.Context) (_ []Limit, err error) {
 func (s *spaceWatch) read(ctx context.Context) (limits []Limit, err error) {
 	cfg := &s.keeper.cfg
 	var fs unix.Statfs_t
-	if err := unix.Statfs(s.keeper.dir, &fs); err != nil {
+	if err := s.keeper.store.Statfs(s.keeper.dir, &fs); err != nil {
 		return nil, fmt.Errorf("free space: %w", err)
 	}
 	var stats cas.Stats
@@ -55,7 +55,7 @@ func (s *spaceWatch) read(ctx context.Context) (limits []Limit, err error) {
 	times := func(n uint64, size int64) int64 { return int64(min(n, math.MaxInt64/2/uint64(size))) * size }
 	disk := func(unit, key string, reserve, used, free int64) {
 		if reserve > 0 {
-			limits = append(limits, Limit{Text: fmt.Sprintf("%d %s kept free on the runner's disk (store.%s)", reserve, unit, key),
+			limits = append(limits, Limit{Text: fmt.Sprintf("%d %s kept free on the runner's disk (store.%s%s)", reserve, unit, key, cfg.Within),
 				Counts: unit != "bytes", Unit: unit, Used: used, Left: free - reserve, Low: reserve / 2, Reserve: reserve})
 		}
 	}

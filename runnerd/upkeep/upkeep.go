@@ -39,6 +39,8 @@ type Config struct {
 	// MinFree is how many bytes of the data directory's file system stay free;
 	// MinFreeInodes is how many inodes do. 0: no bound.
 	MinFree, MinFreeInodes int64
+	// Within follows their keys in errors. It names the settings that restrict the store's Statfs.
+	Within string
 }
 
 // Record keeps small values over a restart.

@@ -68,7 +68,7 @@ func (w *Workspace) retryDue() bool {
 
 func (m *Manager) hasFree(bytes int64) bool {
 	var fs unix.Statfs_t
-	return unix.Statfs(m.dir, &fs) != nil || int64(fs.Bavail)*fs.Bsize >= bytes
+	return m.store.Statfs(m.dir, &fs) != nil || int64(fs.Bavail)*fs.Bsize >= bytes
 }
 
 // retrySoon ends the wait of a failed commit, whose files have become fewer.

@@ -84,7 +84,7 @@ poolDefaults:
   # The projects that may use the pool.
   projects: ["*"]
   # A pool's resources replace these as a whole. A pilot offers its limits, or else its requests.
-  # Its data is in an emptyDir, so also request ephemeral-storage.
+  # Its data is in an emptyDir, so also request ephemeral-storage. The pilot keeps within that resource's limit.
   resources:
     limits: {cpu: 1, memory: 2Gi}
   # As for runners.

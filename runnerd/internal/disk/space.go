@@ -37,7 +37,7 @@ func (g *Group) Spare(ctx context.Context) int64 {
 	limits, _ := g.Keeper.Limits(ctx) // Admit reports this error
 	spare := int64(math.MaxInt64)
 	var fs unix.Statfs_t
-	if unix.Statfs(g.runner.DataDir, &fs) == nil { // store.min_free may be 0
+	if g.Store.Statfs(g.runner.DataDir, &fs) == nil { // store.min_free may be 0
 		spare = int64(fs.Bavail) * fs.Bsize
 	}
 	for _, l := range limits {
@@ -65,6 +65,8 @@ func (g *Group) Watch(meter diskuse.Meter, copies *rankcopy.Copies, transfers *t
 	}
 	g.tasks.Go(func() { g.Guard.Run(ctx, meter.Measure) })
 	g.tasks.Go(func() { brake.Run(ctx) })
+	g.tasks.Go(func() { g.Overflow.Budget.Run(ctx) })
+	g.tasks.Go(func() { g.Overflow.Run(ctx, meter) })
 	g.tasks.Go(func() { copies.Run(ctx) })
 	g.tasks.Go(func() { copies.FreeSpace(ctx, g.LowOnSpace) })
 	g.tasks.Go(func() { meter.Workspaces.RetryCommits(ctx, collect) })

@@ -109,6 +109,7 @@ func (g *Group) openEngine(b Base, c execution.Config) (err error) {
 		return err
 	}
 	g.Engine.Runtime.Disk = b.Disk.Health
+	g.Engine.Runtime.Overflow = b.Disk.Overflow
 	g.Engine.Runtime.HostFails = b.Host.Health.Fails
 	if b.Device.Devices != nil {
 		g.Engine.Runtime.Leases = b.Device.Devices

@@ -17,6 +17,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"slices"
 	"time"
@@ -93,7 +94,9 @@ func Call(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	res, err := (&http.Transport{}).RoundTrip(req) // it uses no proxy
+	dialer := net.Dialer{Timeout: settle} // the name can have the address of a pod on a dead node
+	direct := http.Transport{DialContext: dialer.DialContext}
+	res, err := direct.RoundTrip(req)
 	if err != nil {
 		return fmt.Errorf("wait for pilots: %w", err)
 	}

@@ -44,6 +44,8 @@ spec:
         - {name: POD_CPUS, valueFrom: {resourceFieldRef: {resource: limits.cpu, divisor: "1"}}}
         - {name: SKERRY_RUNNERD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         - {name: SKERRY_RUNNERD_PEER_ADVERTISE, value: "$(SKERRY_RUNNERD_NAME).{{ $name }}-{{ .component }}.{{ .root.Release.Namespace }}.svc:7430"}
+        {{- else }}
+        - {name: POD_EPHEMERAL_STORAGE, valueFrom: {resourceFieldRef: {resource: limits.ephemeral-storage, divisor: "1"}}}
         {{- end }}
         {{- if and $devices.count $devices.fromAnnotation }}
         - {name: ASCEND_VISIBLE_DEVICES, valueFrom: {fieldRef: {fieldPath: "metadata.annotations['{{ $devices.resource }}']"}}}

@@ -57,7 +57,7 @@ func (s Service) measure(ctx context.Context, only string) (list []*skerryv1.Age
 
 func (s Service) disk() *skerryv1.RunnerStorage {
 	var fs unix.Statfs_t
-	_ = unix.Statfs(s.Dir, &fs) // unknown sizes are 0
+	_ = s.Meter.Store.Statfs(s.Dir, &fs) // unknown sizes are 0
 	return &skerryv1.RunnerStorage{Runner: s.Runner, TotalBytes: fs.Blocks * uint64(fs.Bsize), FreeBytes: fs.Bavail * uint64(fs.Bsize)}
 }
 

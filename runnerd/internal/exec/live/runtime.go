@@ -25,6 +25,16 @@ type Runtime struct {
 	Mounts    Mounts
 	// Leases is nil on a host without devices.
 	Leases Leases
+	// Overflow may be nil.
+	Overflow Overflow
+}
+
+// Overflow removes new files that have taken the runner over its disk limit.
+type Overflow interface {
+	// Relieve does so now, if it is necessary.
+	Relieve(context.Context)
+	// Verdict describes the files that an execution has lost, or returns "".
+	Verdict(execution string) string
 }
 
 // Admit returns an error if the runner accepts no new work, or the agent may not write. w may be nil.

@@ -43,7 +43,7 @@ func (l *borrowed) pace(ctx context.Context) error {
 func (l *borrowed) checkSpace(need int64) error {
 	s := l.store
 	var fs unix.Statfs_t
-	if l.urgent() || unix.Statfs(s.cfg.Probe.Dir, &fs) != nil {
+	if l.urgent() || s.cas.Statfs(s.cfg.Probe.Dir, &fs) != nil {
 		return nil //nolint:nilerr // each step checks again
 	}
 	if int64(fs.Bavail)*fs.Bsize+s.evictor.census().cached() < need {
