@@ -5,9 +5,11 @@ import (
 	"context"
 	"crypto/tls"
 	"os"
+	"time"
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/reapi"
+	"skerry.internal/internal/format/batch"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/cluster"
@@ -59,7 +61,13 @@ func (d *Daemon) openCluster(context.Context) error {
 func (d *Daemon) openDisk(ctx context.Context) error {
 	s := d.cfg.Store
 	budget := &diskuse.Budget{Dir: d.cfg.DataDir, Limit: int64(s.DiskLimit), FreePercent: s.MinFreePercent}
-	return d.disk.Open(ctx, cas.Tracking(s.ChangeTracking), s.upkeep(), budget)
+	overflow := &diskuse.Overflow{Budget: budget, Reserve: int64(s.MinFree), Log: d.runner.Log}
+	if handover := d.cfg.Pilot.Handover.D(); handover > 0 {
+		overflow.Leave = func() {
+			d.allocation.Set(time.Now().Add(handover), batch.Preempted, "it passed store.disk_limit, and left before an eviction")
+		}
+	}
+	return d.disk.Open(ctx, cas.Tracking(s.ChangeTracking), s.upkeep(), overflow)
 }
 
 func (d *Daemon) openFiles(context.Context) error {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -23,23 +24,33 @@ func TestPilotStaysWithinItsEphemeralStorage(t *testing.T) {
 		"fallocate -l 260M big; sleep 3600",
 		"for i in $(seq 26); do fallocate -l 10M big$i; done",
 	} {
-		e := bob.Wait(t, bob.Start(t, burst, bob.options()).Id)
-		if e.Runner != bystander.Runner || e.Verdict.Cause != "disk" {
-			t.Errorf("%s: %s on %s, with %v", burst, e.State, e.Runner, e.Verdict)
-		}
+		e := bob.Start(t, burst, bob.options())
+		waittest.Until(t, burst+" ends", func() bool {
+			e = bob.Get(t, e.Id)
+			return e.Verdict != nil || strings.Contains(e.Problem, "could not be committed")
+		})
 		// The kubelet counts as du does, about once a minute.
-		used, err := strconv.Atoi(r.sh("kubectl exec job/" + e.Runner + " -- du -xsm /var/lib/skerry | cut -f1"))
+		used, err := strconv.Atoi(r.sh("kubectl exec job/" + bystander.Runner + " -- du -xsm /var/lib/skerry | cut -f1"))
 		if err != nil || used > 190 {
 			t.Errorf("%s: the pod uses %d MiB (%v)", burst, used, err)
 		}
-		bob.Sh(t, "rm -f big*")
+		if e.Verdict == nil { // it was stopped within the limit, but the store's copy does not fit
+			r.sh("SKERRY_TOKEN=" + bob.token + " skerry file rm big")
+		}
+		if e = bob.Wait(t, e.Id); e.Runner != bystander.Runner || e.Verdict.Cause != "disk" {
+			t.Errorf("%s: %s on %s, with %v", burst, e.State, e.Runner, e.Verdict)
+		}
+		r.await("SKERRY_TOKEN=" + bob.token + " skerry sh 'rm -f big*'")
 	}
 	r.sh(`skerry runner list --json | jq -e '.runners[] | select(.pool == "cpu") | .room.disk | tonumber == 190 * 1024 * 1024'`)
 	if e := ann.Get(t, bystander.Id); e.State != skerryv1.StateRunning {
 		t.Errorf("the other agent's command is %s: %v", e.State, e.Verdict)
 	}
-	r.sh("kubectl delete " + pilotPods)
-	ann.wantCutOff(bystander.Id, "file", "pilot_ended", "CANCELLED")
+
+	// The runner removes nothing from an instance's layer, so it hands over before the kubelet acts.
+	r.sh("export SKERRY_TOKEN=" + bob.token + "; skerry sh --instance $(skerry instance start) 'fallocate -l 260M ~/big' || true")
+	ann.wantCutOff(bystander.Id, "file", "pilot_ended", "PREEMPTED")
+	r.await("skerry pool status | grep '^"+bystander.Runner+" *ended'", "store.disk_limit")
 }
 
 func TestPilotLeavesTheKubeletItsFreeSpace(t *testing.T) {
@@ -87,8 +98,7 @@ func TestUpgradeSaysThatItWaitsForAnIdleInstance(t *testing.T) {
 	r.sh("skerry sh --instance " + instance + " 'echo kept >~/file'")
 	said := r.sh(`helm upgrade skerry "$CHART" --reuse-values --set runners.podLabels.changed=once 2>&1`)
 	devtest.WantTexts(t, said, "skerry-runner-0 (commands: 0, instances: 1)", "--timeout")
-	r.await("skerry runner list", "draining")
-	t.Log(said, "\n", r.sh("skerry runner list"))
+	r.await("skerry runner list", "draining", "1 instances until")
 	r.sh("skerry instance stop " + instance + "; kubectl rollout status statefulset/skerry-runner --timeout 2m")
 	r.await("skerry instance resume " + instance)
 	devtest.WantTexts(t, r.sh("skerry sh --instance "+instance+" 'cat ~/file'"), "kept")

@@ -66,12 +66,12 @@ func (g *Group) Lock(r host.Runner) (err error) {
 }
 
 // Open opens the store and the journal.
-func (g *Group) Open(ctx context.Context, tracking cas.Tracking, limits upkeep.Config, budget *diskuse.Budget) (err error) {
+func (g *Group) Open(ctx context.Context, tracking cas.Tracking, limits upkeep.Config, overflow *diskuse.Overflow) (err error) {
 	r := g.runner
-	budget.Count()
-	g.Overflow = &diskuse.Overflow{Budget: budget, Reserve: limits.MinFree, Log: r.Log}
+	g.Overflow = overflow
+	overflow.Budget.Count()
 	// The store's lock comes first: two daemons on one directory do no harm.
-	if g.Store, err = cas.Open(ctx, r.Path("cas"), cas.Config{Logger: r.Log, Tracking: tracking, Statfs: budget.Statfs}); err != nil {
+	if g.Store, err = cas.Open(ctx, r.Path("cas"), cas.Config{Logger: r.Log, Tracking: tracking, Statfs: overflow.Budget.Statfs}); err != nil {
 		return fmt.Errorf("open store: %w", err)
 	}
 	var options string

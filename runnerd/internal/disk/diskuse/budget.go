@@ -3,6 +3,7 @@ package diskuse
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -24,6 +25,8 @@ type Budget struct {
 	// FreePercent of the file system's bytes and inodes are not available.
 	FreePercent uint64
 
+	// lifted ends the limit.
+	lifted   atomic.Bool
 	counting sync.Mutex // held during a count
 
 	mu sync.Mutex
@@ -44,10 +47,12 @@ func (b *Budget) Statfs(path string, fs *unix.Statfs_t) error {
 	return nil
 }
 
+func (b *Budget) limited() bool { return b.Limit > 0 && !b.lifted.Load() }
+
 func (b *Budget) restrict(fs *unix.Statfs_t) {
 	fs.Bavail -= min(fs.Bavail, fs.Blocks/100*b.FreePercent)
 	fs.Ffree -= min(fs.Ffree, fs.Files/100*b.FreePercent)
-	if b.Limit == 0 {
+	if !b.limited() {
 		return
 	}
 	left := uint64(max(b.Limit-b.estimate(fs), 0) / fs.Bsize)
@@ -65,7 +70,7 @@ func (b *Budget) estimate(fs *unix.Statfs_t) int64 {
 // Excess returns the bytes by which Dir is over the limit, or 0. It counts before it returns more than 0.
 func (b *Budget) Excess() int64 {
 	var fs unix.Statfs_t
-	if b.Limit == 0 || unix.Statfs(b.Dir, &fs) != nil || b.estimate(&fs) <= b.Limit {
+	if !b.limited() || unix.Statfs(b.Dir, &fs) != nil || b.estimate(&fs) <= b.Limit {
 		return 0
 	}
 	return max(b.Count()-b.Limit, 0)
@@ -76,7 +81,7 @@ func (b *Budget) Count() int64 {
 	b.counting.Lock()
 	defer b.counting.Unlock()
 	var fs unix.Statfs_t
-	if b.Limit == 0 || unix.Statfs(b.Dir, &fs) != nil {
+	if !b.limited() || unix.Statfs(b.Dir, &fs) != nil {
 		return 0
 	}
 	began, tree := time.Now(), countTree(b.Dir)
@@ -89,7 +94,7 @@ func (b *Budget) Count() int64 {
 
 // Run repeats the count until ctx ends. Count must have been called.
 func (b *Budget) Run(ctx context.Context) {
-	for b.Limit > 0 && pause.For(ctx, brakeEvery) {
+	for b.limited() && pause.For(ctx, brakeEvery) {
 		var fs unix.Statfs_t
 		if unix.Statfs(b.Dir, &fs) == nil && b.due(usedBytes(&fs)) {
 			b.Count()

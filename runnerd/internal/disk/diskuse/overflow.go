@@ -24,19 +24,26 @@ import (
 	"skerry.internal/sandbox"
 )
 
-// smallFile is the size below which Overflow keeps a file.
-const smallFile = 64 << 10
+const (
+	// smallFile is the size below which Overflow keeps a file.
+	smallFile = 64 << 10
+	// leaveAfter lets a temporary file go. The kubelet measures a volume every minute or two.
+	leaveAfter = 3 * time.Second
+)
 
 // Overflow brings the runner back under its Budget's limit, after a write that was too fast for the Brake. The kubelet
 // would otherwise evict the pod, with every agent's uncommitted files.
 //
 // It removes only new files: those that were written since the workspace's last commit, and that its snapshot lacks.
 // It kills that workspace's commands, and their verdicts name the files. See chooseFiles for the rule.
+// If that does not help, as after a write to an instance's layer, a pilot hands all its data over while it still can.
 type Overflow struct {
 	Budget *Budget
 	// Reserve is store.min_free.
 	Reserve int64
-	Log     *slog.Logger
+	// Leave starts a pilot's handover. It is nil on a permanent runner.
+	Leave func()
+	Log   *slog.Logger
 
 	meter atomic.Pointer[Meter] // nil before Run
 	// verdicts has the text for each execution that lost files, by id.
@@ -45,6 +52,8 @@ type Overflow struct {
 	mu sync.Mutex
 	// next is the earliest time of another attempt, after one that removed nothing.
 	next time.Time
+	// overSince is zero while the runner is within its limit.
+	overSince time.Time
 }
 
 type newFile struct {
@@ -74,8 +83,23 @@ func (o *Overflow) Relieve(ctx context.Context) {
 	}
 	excess := o.Budget.Excess()
 	if excess == 0 {
+		o.overSince = time.Time{}
 		return
 	}
+	o.overSince = cmp.Or(o.overSince, began)
+	if o.removeNewFiles(ctx, m, excess) {
+		return
+	}
+	o.next = time.Now().Add(recountSoon * time.Since(began))
+	if o.Leave != nil && time.Since(o.overSince) >= leaveAfter {
+		o.Log.WarnContext(ctx, "handing over: the pilot stays over store.disk_limit", "excess", excess)
+		o.Budget.lifted.Store(true) // the last commits need space
+		o.Leave()
+	}
+}
+
+// removeNewFiles reports whether it has removed the files that it chose.
+func (o *Overflow) removeNewFiles(ctx context.Context, m *Meter, excess int64) bool {
 	busy := slices.DeleteFunc(m.Workspaces.All(), func(w *workspace.Workspace) bool { return len(w.Running.IDs()) == 0 })
 	heads, files := make([]cas.Head, len(busy)), make([][]newFile, len(busy))
 	for i, w := range busy {
@@ -83,11 +107,10 @@ func (o *Overflow) Relieve(ctx context.Context) {
 		files[i] = m.newFiles(ctx, w, heads[i])
 	}
 	i, chosen := chooseFiles(files, excess, o.Reserve)
-	if len(chosen) == 0 {
-		o.next = time.Now().Add(recountSoon * time.Since(began))
-	} else if busy[i].Head() == heads[i] {
-		o.remove(ctx, m, busy[i], chosen)
+	if len(chosen) == 0 || busy[i].Head() != heads[i] { // a commit has acknowledged them meanwhile
+		return false
 	}
+	return o.remove(ctx, m, busy[i], chosen)
 }
 
 // Verdict returns what an execution lost, or "". It returns that only once.
@@ -97,7 +120,7 @@ func (o *Overflow) Verdict(execution string) string {
 	return text
 }
 
-func (o *Overflow) remove(ctx context.Context, m *Meter, w *workspace.Workspace, files []newFile) {
+func (o *Overflow) remove(ctx context.Context, m *Meter, w *workspace.Workspace, files []newFile) (ok bool) {
 	names := fmt.Sprintf("%.200q", path.Join(sandbox.WorkspaceDir, files[0].path))
 	if len(files) > 1 {
 		names += fmt.Sprintf(" and %d smaller new files", len(files)-1)
@@ -108,15 +131,22 @@ func (o *Overflow) remove(ctx context.Context, m *Meter, w *workspace.Workspace,
 		o.verdicts.Store(id, text)
 	}
 	m.killIn(w, ending.Disk, text)
-	root, err := os.OpenRoot(w.Tree())
-	if err == nil {
-		defer root.Close()
-		for _, f := range files {
-			err = cmp.Or(err, root.Remove(f.path))
-		}
-	}
+	err := removeFiles(w.Tree(), files)
 	o.Log.WarnContext(ctx, "new files removed: the runner was over store.disk_limit", "agent", w.Agent, "files", names, "err", err)
 	o.Budget.Count()
+	return err == nil
+}
+
+func removeFiles(dir string, files []newFile) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	for _, f := range files {
+		err = cmp.Or(err, root.Remove(f.path))
+	}
+	return err
 }
 
 // chooseFiles takes the new files of each workspace, and returns the workspace with the most bytes and what to remove there.
