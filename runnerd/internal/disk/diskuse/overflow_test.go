@@ -2,14 +2,20 @@ package diskuse
 
 import (
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/base/pause"
+	"skerry.internal/runnerd/workspace"
 )
 
 // The rule: only the workspace with the most new bytes loses files, its largest first, and no more than is needed.
@@ -39,6 +45,32 @@ func TestOverflowChoosesRandomFiles(t *testing.T) {
 		if removed+totalBytes(kept) != most || keptLarger || tooFew || tooMany {
 			t.Fatalf("seed %d: chose %v of %v, with an excess of %d and a reserve of %d", seed, chosen, all, excess, reserve)
 		}
+	}
+}
+
+func TestPilotLeavesIfItStaysOverItsLimit(t *testing.T) {
+	for stays, want := range map[time.Duration]int{leaveAfter - time.Second: 0, time.Minute: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			b := &Budget{Dir: t.TempDir(), Limit: mib}
+			layer := filepath.Join(b.Dir, "layer")
+			if err := os.WriteFile(layer, make([]byte, 2*mib), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			left := 0
+			o := &Overflow{Budget: b, Leave: func() { left++ }, Log: slog.New(slog.DiscardHandler)}
+			o.meter.Store(&Meter{Workspaces: &workspace.Manager{}})
+			for began := time.Now(); time.Since(began) < 2*time.Minute; pause.For(t.Context(), brakeEvery) {
+				if time.Since(began) == stays {
+					_ = os.Remove(layer)
+				}
+				b.Count()
+				b.diskUsed = 0 // other tests' deletions must not hide the excess
+				o.Relieve(t.Context())
+			}
+			if left != want || b.limited() != (want == 0) {
+				t.Errorf("after %v over its limit, it left %d times, and is limited: %v", stays, left, b.limited())
+			}
+		})
 	}
 }
 
