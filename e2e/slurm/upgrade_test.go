@@ -54,7 +54,7 @@ func TestSlurmFaultUpgradeWithRunningPilots(t *testing.T) {
 			}
 
 			s.run("skerry pool stop " + running.Name + "; ann instance stop $(ann instance list | grep -o 'in_[a-z0-9]*')")
-			s.ended(running.Name, "STOPPED")
+			s.ended(running.Name, "CANCELLED")
 			s.want("ann sh --wait 4m 'cat file'", "before\nafter")
 			s.await("ann instance resume " + instance)
 			s.want("ann sh --instance "+instance+" 'cat ~/note'", "kept")
