@@ -260,7 +260,7 @@ func (p processor) countJoin(token *raftlogv1.JoinToken, known, holder *raftlogv
 }
 
 func refuseTaken(holder *raftlogv1.CertificateHolder) *raftlogv1.Answer {
-	return refuse(problem.AlreadyExists, "name", "a %s named %q already exists; remove it first, or use a join token created for that name", holder.GetRole(), holder.GetName())
+	return refuse(problem.AlreadyExists, "name", "a %s named %q already exists; to replace it, use a join token created for that name, or else remove it", holder.GetRole(), holder.GetName())
 }
 
 // taken: another key has a certificate in this name that is good.

@@ -24,7 +24,7 @@ func TestBackupRestoresAnEmptyRelease(t *testing.T) {
 	r.sh(`helm uninstall skerry --wait --cascade foreground; kubectl delete pvc --all
 		helm install skerry "$CHART" -f base.yaml -f values.yaml --wait`)
 	r.connect()
-	devtest.WantTexts(t, r.sh("skerry cluster restore --force backup"), "copied 4 of 4")
+	devtest.WantTexts(t, r.sh("skerry cluster restore --force backup"), "restored 4 of 4")
 	for token, want := range trees {
 		if got := r.sh("SKERRY_TOKEN=" + token + ` skerry sh --wait 2m "` + describe + `"`); got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)

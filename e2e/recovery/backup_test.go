@@ -225,3 +225,16 @@ func TestI11ABackupThatFillsItsDiskLeavesTheEarlierOne(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestRestoreSpreadsWorkspaces(t *testing.T) {
+	t.Parallel()
+	old, fresh, dir := emptyCluster(t, "one"), emptyCluster(t, "two", "three"), t.TempDir()
+	for _, agent := range []string{"ann", "bob", "eve", "joe"} {
+		old.Mover(agent).Write(t, "f", agent)
+	}
+	mustCopy(t, old, "backup", dir)
+	mustCopy(t, fresh, "restore", "--force", dir)
+	if two, three := fresh.Entries("two/workspaces"), fresh.Entries("three/workspaces"); len(two) != 2 || len(three) != 2 {
+		t.Errorf("the runners have %v and %v", two, three)
+	}
+}

@@ -24,7 +24,7 @@ import (
 	"skerry.internal/proto/identity"
 )
 
-// MemberFile, in the data directory, records that this host has found its cluster. A later start
+// MemberFile records in the data directory that this host has found its cluster. A later start
 // then creates none, even if all other members are down. Its text is for the admin.
 const MemberFile = "member.v1"
 
@@ -148,7 +148,7 @@ func WithRejoin(err error, name string, others []string) error {
 If this coordinator was a member and has lost its data, rejoin it. As the cluster's admin:
   skerry cluster remove %[2]s
   skerry cluster join-token --coordinator --name %[2]s > join.token
-Then, as root on this host:
+Then, as root on this host, and with its --config if that is not the default:
   systemctl stop coordinator
   coordinator join %[3]s --name %[2]s --token-file join.token`, err, name, cmp.Or(strings.Join(others, ","), "ANOTHER_COORDINATOR"))
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,8 +21,10 @@ type BackupOptions struct {
 	Dir    string
 	Client *client.Client
 	// Snapshot saves the cluster's state to a file, or restores it from there.
-	Snapshot   func(file string) error
-	Wait       time.Duration
+	Snapshot func(file string) error
+	Wait     time.Duration
+	// Waiting reports the failure for which the command begins to wait.
+	Waiting    func(error)
 	AcceptLoss bool
 }
 
@@ -56,7 +59,7 @@ func clusterBackup(a *app) *cobra.Command {
 				_, err := saveSnapshot(cmd.Context(), c, file)
 				return err
 			}
-			return a.copyItems(cmd.Context(), a.Host.Backup, o, "the directory keeps any earlier copy of each")
+			return a.copyItems(cmd.Context(), a.Host.Backup, o, "copied", "the directory keeps any earlier copy of each")
 		}),
 	}
 	c.Flags().DurationVar(&o.Wait, "wait", backupWait, "how long to wait for a runner or a leader that is unreachable")
@@ -64,7 +67,13 @@ func clusterBackup(a *app) *cobra.Command {
 }
 
 // copyItems runs a backup or restore, and fails unless it is complete.
-func (a *app) copyItems(ctx context.Context, run func(context.Context, BackupOptions) (BackupReport, error), o BackupOptions, afterFailure string) error {
+func (a *app) copyItems(ctx context.Context, run func(context.Context, BackupOptions) (BackupReport, error), o BackupOptions, verb, afterFailure string) error {
+	var first sync.Once
+	o.Waiting = func(err error) {
+		first.Do(func() {
+			_, _ = fmt.Fprintf(a.stderr, "skerry: waiting up to %s (--wait): %s\n", o.Wait, display.OneLine(err.Error()))
+		})
+	}
 	r, err := run(ctx, o)
 	if err != nil {
 		return err
@@ -73,7 +82,7 @@ func (a *app) copyItems(ctx context.Context, run func(context.Context, BackupOpt
 		_, _ = fmt.Fprintln(a.stderr, "skerry:", display.OneLine(fmt.Sprintf("%s %s of %s: %s", f.Kind, f.ID, f.Agent, f.Error)))
 	}
 	current := r.Items - r.Copied - len(r.Failures)
-	if err := a.report(r, "copied %d of %d workspaces, artifact versions and images (%s); %d needed no copy\n", r.Copied, r.Items, units.FormatSize(uint64(r.Bytes)), current); err != nil || len(r.Failures) == 0 {
+	if err := a.report(r, "%s %d of %d workspaces, artifact versions and images (%s); %d needed no copy\n", verb, r.Copied, r.Items, units.FormatSize(uint64(r.Bytes)), current); err != nil || len(r.Failures) == 0 {
 		return err
 	}
 	return fmt.Errorf("%d could not be copied; %s", len(r.Failures), afterFailure)

@@ -101,7 +101,7 @@ func clusterRestore(a *app) *cobra.Command {
 				_, err := a.restoreSnapshot(cmd.Context(), c, file, force, true)
 				return err
 			}
-			return a.copyItems(cmd.Context(), a.Host.Restore, o, "follow the remedies and repeat the command, which skips what is done")
+			return a.copyItems(cmd.Context(), a.Host.Restore, o, "restored", "follow the remedies and repeat the command, which skips what is done")
 		}),
 	}
 	c.Flags().BoolVar(&force, "force", false, "accept a backup or snapshot of a different cluster")

@@ -139,10 +139,12 @@ func (d *backupDir) repeat(ctx context.Context, step func() error) error {
 		broken, ok := errors.AsType[*peer.Error](err)
 		return err != nil && !d.waited.Load() && (apiretry.Repeatable(err) || ok && broken.Retryable())
 	}
-	if err := step(); !temporary(err) {
+	err := step()
+	if !temporary(err) {
 		return err
 	}
-	err := retry.Backoff{First: 100 * time.Millisecond, Max: time.Second}.Do(ctx, d.Wait, temporary, step)
+	d.Waiting(err)
+	err = retry.Backoff{First: 100 * time.Millisecond, Max: time.Second}.Do(ctx, d.Wait, temporary, step)
 	if temporary(err) {
 		d.waited.Store(true)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -125,15 +126,33 @@ func lacksChanges(saved *raftlogv1.Replica, ws *raftlogv1.Workspace) bool {
 	return !ahead && !same
 }
 
-// continueFrom copies a bundle to a runner, and assigns the workspace to it.
-func (b Backups) continueFrom(ctx context.Context, ws *raftlogv1.Workspace, to string, saved *raftlogv1.Replica, pull *skerryv1.PullReplicaRequest) (*raftlogv1.Workspace, error) {
-	m := b.Mover
-	home, err := m.newHome(ws, to)
+// reserve chooses a runner and counts the move immediately, so that concurrent restores spread.
+func (b Backups) reserve(ws *raftlogv1.Workspace, to string) (*links.Link, error) {
+	b.Mover.choosing.Lock()
+	defer b.Mover.choosing.Unlock()
+	home, err := b.Mover.newHome(ws, to)
 	if problem.Of(err).GetReason() == problem.NoRunner {
 		return nil, problem.New(connect.CodeFailedPrecondition, problem.NoRunner, "start a runner of the same kind on which the agent has no workspace", "no runner can take it")
 	} else if err != nil {
 		return nil, err
 	}
+	b.Mover.countMove(ws.GetRunner(), home.Name)
+	return home, nil
+}
+
+// continueFrom copies a bundle to a runner, and assigns the workspace to it.
+func (b Backups) continueFrom(ctx context.Context, ws *raftlogv1.Workspace, to string, saved *raftlogv1.Replica, pull *skerryv1.PullReplicaRequest) (*raftlogv1.Workspace, error) {
+	m := b.Mover
+	home, err := b.reserve(ws, to)
+	if err != nil {
+		return nil, err
+	}
+	moved := false
+	defer func() {
+		if !moved {
+			m.countMove(home.Name, ws.GetRunner())
+		}
+	}()
 	if _, err := home.Transfers.PullReplica(ctx, connect.NewRequest(pull)); err != nil {
 		return nil, &stepError{home.Name, err}
 	}
@@ -147,8 +166,6 @@ func (b Backups) continueFrom(ctx context.Context, ws *raftlogv1.Workspace, to s
 	op := &raftlogv1.ReassignWorkspace{Workspace: ws.GetId(), Epoch: ws.GetEpoch(), To: home.Name, AcceptLoss: true, Backup: saved,
 		BranchId: ids.New(ids.Branch, m.Store.Read().Runner(ws.GetRunner()).GetNumber(), m.Store.Now()).String()}
 	answer, err := m.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ReassignWorkspace{ReassignWorkspace: op}})
-	if err == nil {
-		m.countMove(ws.GetRunner(), home.Name)
-	}
+	moved = err == nil
 	return answer.GetWorkspace(), err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -35,6 +36,8 @@ type Mover struct {
 	Router        router
 	Logger        *slog.Logger
 	ReassignAfter time.Duration
+	// choosing is held while a restore from a backup chooses a runner and counts the move.
+	choosing sync.Mutex
 }
 
 // ReassignWorkspace implements Coordinator.ReassignWorkspace.

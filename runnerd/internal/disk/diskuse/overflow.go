@@ -142,7 +142,7 @@ func removeFiles(dir string, files []newFile) error {
 	if err != nil {
 		return err
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }()
 	for _, f := range files {
 		err = cmp.Or(err, root.Remove(f.path))
 	}
@@ -188,7 +188,7 @@ func (m Meter) newFiles(ctx context.Context, w *workspace.Workspace, head cas.He
 	if err != nil {
 		return nil
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }()
 	if !head.Commit.IsZero() {
 		if last, err = m.Store.ReadCommit(ctx, head.Commit); err != nil {
 			return nil
