@@ -54,10 +54,10 @@ func TestRunnersKeepToTheirChips(t *testing.T) {
 			t.Errorf("%s offers %s, but has %s", pod, got, allocated)
 		}
 	}
-	// Volcano would write this annotation.
-	r.upgrade(`--set runners.replicas=1,runners.devices.count=2,runners.devices.fromAnnotation=true --set-json 'runners.podAnnotations={"huawei.com/Ascend910":"Ascend910-2,Ascend910-5"}'`)
+	// Volcano would write this annotation. The pod may open chips 0 to 4 whichever the kubelet chose; see minorOf in nputest.
+	r.upgrade(`--set runners.replicas=1,runners.devices.count=2,runners.devices.fromAnnotation=true --set-json 'runners.podAnnotations={"huawei.com/Ascend910":"Ascend910-2,Ascend910-4"}'`)
 	r.awaitReady()
-	if got := offered("skerry-runner-0"); got != "2,5" {
+	if got := offered("skerry-runner-0"); got != "2,4" {
 		t.Errorf("with Volcano's list, the runner offers %s", got)
 	}
 	r.sh("skerry sh --npu 2 'npu-smi info'")
