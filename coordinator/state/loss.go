@@ -36,7 +36,7 @@ func DescribeLoss(w *raftlogv1.Workspace) (cause, remedy string) {
 	case from.GetCommit() == w.GetHead().GetCommit():
 		remedy = "an admin can continue with all files, but without the latest changes to environments, with: " + reassign + " --accept-loss"
 	case from.GetSeq() == 0:
-		remedy = "an admin can restore it from a backup with skerry cluster restore, or start it empty with: " + reassign + " --accept-loss"
+		remedy = "an admin can restore it from a backup (docs/operate/backup.md), or start it empty with: " + reassign + " --accept-loss"
 	default:
 		remedy = fmt.Sprintf("an admin can continue from snapshot %d on runner %q with: %s --accept-loss", from.GetSeq(), from.GetRunner(), reassign)
 	}

@@ -108,8 +108,8 @@ const actionFile = "internal/api/action/action.go"
 //skerry:test norace
 func TestNewRemediesNameAnAction(t *testing.T) {
 	mention, released, found := commandOrRPC(), releasedRemedies(t), 0
-	// Signature prefixes, configuration help, the local admin socket and runnerd doctor never reach a tool.
-	exempt := regexp.MustCompile(`skerry peer grant|skerry dev|runnerd doctor --apparmor|try it with skerry sh --image|yaml:"`)
+	// Signature prefixes, configuration help, the local admin socket, runnerd doctor and a coordinator that refuses to start never reach a tool.
+	exempt := regexp.MustCompile(`skerry peer grant|skerry dev|runnerd doctor --apparmor|try it with skerry sh --image|yaml:"|rejoin it\. As the cluster`)
 	for _, dir := range []string{"coordinator", "runnerd", "envmgr", "npu", "sandbox", "cas", "proto", "internal/adapter/mcp", "internal/api", "internal/filetools"} {
 		for text, file := range stringLiterals(t, dir) {
 			if !strings.Contains(text, " ") || !mention.MatchString(text) || exempt.MatchString(text) {
