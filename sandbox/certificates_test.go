@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-func newKey(t *testing.T) ed25519.PrivateKey {
+func newKey(t testing.TB) ed25519.PrivateKey {
 	t.Helper()
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -23,7 +23,7 @@ func newKey(t *testing.T) ed25519.PrivateKey {
 	return key
 }
 
-func newCertificate(t *testing.T) string {
+func newCertificate(t testing.TB) string {
 	t.Helper()
 	key := newKey(t)
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, key.Public(), key)
@@ -147,4 +147,25 @@ func TestThisHostsTrustStoreIsCopiedWhole(t *testing.T) {
 	if checked == 0 {
 		t.Skip("this host has no CA certificates")
 	}
+}
+
+// What is copied from a trust store is unchanged by a second copy, and a token after it is never copied.
+func FuzzPublicPart(f *testing.F) {
+	der := newCertificate(f)
+	for _, seed := range []string{der, javaStore(der, 2, 2), javaStore(der, 2, 1), pemOf("CERTIFICATE", der) + pemOf("PRIVATE KEY", der), pemOf("TRUSTED CERTIFICATE", der+"trust")} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, content []byte) {
+		const path, token = "/etc/ssl/certs/file", "\na token of more than twenty bytes\n"
+		public, ok := publicPart(path, content)
+		if !ok || bytes.Contains(public, []byte(token)) {
+			return
+		}
+		if again, ok := publicPart(path, public); !ok || !bytes.Equal(again, public) {
+			t.Errorf("%q became %q, and then %q", content, public, again)
+		}
+		if longer, _ := publicPart(path, append(bytes.Clone(public), token...)); bytes.Contains(longer, []byte(token)) {
+			t.Errorf("a token after %q was copied", public)
+		}
+	})
 }

@@ -60,8 +60,9 @@ func newRelease(t testing.TB) *release {
 			out, _ := r.try("kubectl get pods,jobs; kubectl logs --prefix --tail 30 -l app.kubernetes.io/name=skerry; skerry pool status")
 			t.Log(out)
 		}
-		// The kubelet does not shorten a grace period that has begun.
-		r.sh("helm uninstall skerry --no-hooks --ignore-not-found --cascade orphan --wait; kubectl delete pods --all --grace-period 1; kubectl delete --wait=false namespace " + r.namespace)
+		// The kubelet does not shorten a grace period that has begun. Helm's own --wait can give up on an object that is still being deleted.
+		r.sh("helm uninstall skerry --no-hooks --ignore-not-found --cascade orphan; kubectl wait --for delete statefulset,deployment --all --timeout 2m; " +
+			"kubectl delete pods --all --grace-period 1; kubectl delete --wait=false namespace " + r.namespace)
 	})
 	return r
 }
