@@ -130,11 +130,12 @@ func (s *devServer) open(ctx context.Context, data string, f cli.DevOptions, end
 	cc.DataDir, cc.Listen, cc.MetricsListen = filepath.Join(data, "coordinator"), f.Listen, ""
 	fromEnv := coordinator.DefaultConfig()
 	if err := config.Load(&fromEnv, config.Source{EnvPrefix: coordinator.EnvPrefix, Environ: slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return !strings.HasPrefix(v, coordinator.EnvPrefix+"AUDIT_") && !strings.HasPrefix(v, coordinator.EnvPrefix+"TRACING_")
+		applies := func(key string) bool { return strings.HasPrefix(v, coordinator.EnvPrefix+key) }
+		return !slices.ContainsFunc([]string{"AUDIT_", "TRACING_", "RUNNER_GRACE="}, applies)
 	})}); err != nil {
 		return fmt.Errorf("coordinator: %w", err)
 	}
-	cc.Audit, cc.Tracing = fromEnv.Audit, fromEnv.Tracing
+	cc.Audit, cc.Tracing, cc.RunnerGrace = fromEnv.Audit, fromEnv.Tracing, fromEnv.RunnerGrace
 	if s.coord, err = coordinator.New(ctx, cc, coordinator.Deps{Logger: s.log, Registerer: s.process.Registry, Version: f.Version, Report: s.reportCoordinator}); err != nil {
 		return fmt.Errorf("coordinator: %w", err)
 	}
