@@ -6,6 +6,9 @@
 // and nothing of workspaces, environments or snapshots; digests of those are as
 // unknown as any other. Blobs share storage with the rest of the store where
 // their bytes are equal. The least recently used ones go when the cache is full.
+//
+// Blobs of 2 MiB or more are chunked with FastCDC 2020, with an average of 512 KiB and seed 0. After
+// SplitBlob, a client can read the chunks as blobs. Every upload and splice is hashed.
 package reapi
 
 import (

@@ -5,4 +5,9 @@
 // supervisor, LaunchConnect). Output, time-outs, limits and verdicts are the
 // supervisor's, so that they are the same as with bubblewrap and hold while
 // containerd, or the daemon, is away.
+//
+// The supervisor accepts that one connection only from a pid 1 with the agent's uid, and then removes the
+// socket. The command's variables are passed over it, so containerd never stores them. Init loads the same
+// seccomp filter as with bubblewrap. runc's cgroup holds only init, so a fork bomb or a memory bomb cannot
+// kill it.
 package containerd

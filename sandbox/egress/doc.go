@@ -30,4 +30,21 @@
 //
 // A mapped or NAT64 form of a public address is dropped from a DNS response without denying
 // the name, because DNS64 adds one to every name.
+//
+// # Reasons for the checks
+//
+//   - Requests are parsed strictly and their framing is rewritten, which prevents request smuggling. Bare
+//     CR or LF, folded lines, and duplicate Host or length headers are refused.
+//   - The rule *.suffix excludes the suffix itself, because that name can have another owner.
+//   - An IP literal must be in canonical form, because the other spellings serve to evade lists.
+//   - A name is resolved only once for a connection, which prevents DNS rebinding.
+//   - A tunnel's TLS ClientHello must name the tunnel's host or none, so that one allowed name does not
+//     open a whole CDN.
+//   - In an install step, the configured package sources may have private addresses, because most clusters
+//     have an internal mirror. Link-local, metadata and explicitly denied addresses stay unreachable.
+//
+// A denied request gets status 403, and the header Skerry-Egress with the decision, reason, policy and
+// target. A limit of the execution gives 429, a limit of the runner 503, and a failure to reach the server
+// 502 or 504. The log has up to 20 allowed and 20 other requests for each execution and second. Further
+// ones are only counted.
 package egress

@@ -22,4 +22,13 @@
 //
 // Calls wait through an outage for as long as the lease lasts. A result that is the cluster's becomes an
 // error in the form that each client raises, and is reported to the history of instances.
+//
+// An instance also gets its container's own labels, shortest first, up to 64 labels and 8 KiB. Labels that
+// start with "skerry." or "e2b." are left out.
+//
+// An option that is not applied causes a warning in the response, and once in the log. docker run prints
+// every warning of a response, so the warnings for some options are only logged.
+//
+// For docker update, the runner changes the cgroups and then its journal, and the listener saves its record
+// last. A client must therefore repeat an update that a crash has interrupted.
 package docker

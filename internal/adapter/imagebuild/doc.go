@@ -11,4 +11,9 @@
 // the runner, whose name is part of a cache's, so that no cache ties a build to a runner. The second fills
 // the volumes, also the read-only ones. The third runs the command. A runner mounts no single file, so one
 // is copied in and removed before the snapshot. A secret stays in /dev/shm, behind a symlink.
+//
+// A RUN step runs again if its command, user, working directory, variables, mount options, bound files or
+// set of secrets has changed. A COPY or ADD step runs again if its flags, its destination, or the names,
+// content or modes of its files have. Modification times, and the contents of secrets and caches, do not
+// count as changes.
 package imagebuild

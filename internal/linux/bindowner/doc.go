@@ -21,4 +21,18 @@
 // the sandbox's ordinary user with the owner's number, and a change of owner to that number fails.
 //
 // The filter is no security boundary. A call that avoids it gets the sandbox's ordinary user with that number.
+//
+// # Known gaps
+//
+// The emulation is incomplete for these programs:
+//
+//   - One that switches to the owner's uid, and has threads or sets its own groups, loses the owner's
+//     supplementary groups.
+//   - One that switches with threads or a saved id of 0 sees the owner's files as root's until its next
+//     exec, and a debugger cannot attach to it.
+//   - One that is executed after a switch in a chroot, after seteuid alone, or by a set-uid bit becomes an
+//     ordinary user of the sandbox. If the owner's uid is above the sandbox's range, the program in a
+//     chroot is killed.
+//   - A reported call can return EINTR if a signal handler lacks SA_RESTART, and EAGAIN at the limit on
+//     processes. Under a debugger, it returns EPERM.
 package bindowner

@@ -1,5 +1,5 @@
 // Package ondemand has what the daemon, a supervisor and a file server share to run a sandbox from an
-// image whose files are still on another runner. docs/develop/image-internals.md has the steps.
+// image whose files are still on another runner.
 //
 // # Design
 //
@@ -15,4 +15,12 @@
 //
 // A server decodes what a sandbox's calls make the kernel send, so it has no privilege, and a seccomp
 // filter that lets it open nothing. Its supervisor opens the connections and the unpacked files for it.
+//
+// A read takes this path. Once the image is complete, the server reads the unpacked layers instead.
+//
+//	sandbox -> overlay -> FUSE -> server -> images/reads.sock -> runnerd -> memory, store, other runners
+//
+// The server abandons a read only if the reading thread is being killed, because an error after any other
+// signal would reach the program. The supervisor kills the server a second after the sandbox, which
+// releases any reader that still waits.
 package ondemand

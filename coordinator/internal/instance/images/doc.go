@@ -32,4 +32,15 @@
 // For a start, a runner borrows a large image: it copies the metadata, and reads files on demand from
 // lenders. Its incomplete copy gives a name its meaning there, but is never a source or a replica.
 // Loans follow from the borrowers' reports alone, so a new leader continues them.
+//
+// Before a runner that lends an image leaves, its borrowers change to other lenders. If there are none,
+// they copy the image urgently, even without images.background_copy, and a drain waits for that until its
+// deadline. If no lender works and the borrower may not pull the image, a storage runner pulls it.
+//
+// The leader remembers which files an agent's sandboxes have read from an image, so that the agent's later
+// starts fetch those first. No other agent gets that list.
+//
+// For a pull without a platform, a storage runner takes the first variant that exists of these: the
+// architecture of the pool's pilots that are up, the pool's label "arch", the architecture of the pool's
+// last pilot, its own, and any other.
 package images

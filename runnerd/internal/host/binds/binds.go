@@ -1,4 +1,8 @@
 // Package binds decides whether an instance may mount paths of the host. Package hostbind has the design.
+//
+// A root daemon gives each Unix user 65,536 host ids for the other users of that user's containers. It
+// assigns them from binds.first_id, in the order in which bind-users.json in the data directory lists the
+// users.
 package binds
 
 import (

@@ -57,4 +57,23 @@
 //
 // Each use of a tree checks that it still has its files (package cleaners). One that has lost some
 // is renamed, and unpacked again under its name. A mount from before that time is damaged.
+//
+// # Freeing space
+//
+// Before a runner refuses work for lack of space, it frees these in turn until it has enough:
+//
+//   - The garbage of removed images, and whatever is due for eviction anyway.
+//   - The cached build steps of deleted images, and pulled images that docker rmi has removed.
+//   - The unpacked layers of unused images.
+//   - Other cached build steps that are idle. A running build fails if it loses an earlier stage this way.
+//   - Unused images from registries.
+//   - Unused cache mounts of builds.
+//
+// # Retries
+//
+// A pull retries if the registry or its token service refuses or resets connections, or returns 429 or 5xx.
+// The time limit images.retry_for counts from the pull's last new data, and a broken download resumes with
+// a Range request. A host that has never responded to this daemon gets only a twentieth of that time if it
+// has no address or route, or if a mirror has already failed. The mirror's error is then reported, because
+// a site with mirrors often cannot reach the registry.
 package imagestore

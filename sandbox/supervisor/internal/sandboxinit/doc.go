@@ -28,4 +28,8 @@
 // A pause moves all processes but init into a frozen v2 cgroup. The v1 freezer is not used,
 // because its processes survive SIGKILL. Otherwise init sends SIGSTOP to parents before their
 // children, so that no shell sees its job stop.
+//
+// In an instance with an image, init can hold two capabilities that no program it starts gets.
+// CAP_SYS_ADMIN lets it create the main process's PID namespace. CAP_SYS_PTRACE lets it translate the calls
+// that name the ids of a bind mount's owner; see package bindowner.
 package sandboxinit

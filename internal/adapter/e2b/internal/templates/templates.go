@@ -1,5 +1,13 @@
 // Package templates serves E2B's templates and snapshots as an agent's images. A tag is the
 // image name e2b/NAME:TAG. Uploads are images in the build cache.
+//
+// A build imitates E2B's. Before the steps, it gives "user" the files of /etc/skel and the group sudo or
+// wheel, and removes the passwords of user and root. After the steps, it gives /home/user to that user, and
+// opens /usr/local and /code to all. It leaves most files of a large /usr/local unchanged, because a change
+// of mode would copy each of them into the template.
+//
+// A tag moves when its build is ready. If a listener stops, its builds end about 30 seconds later, and the
+// next build takes their finished steps from the cache.
 package templates
 
 import (
