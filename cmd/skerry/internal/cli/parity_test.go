@@ -82,7 +82,7 @@ func TestEveryToolHasACommand(t *testing.T) {
 	if err != nil || len(listed.Tools) < 20 {
 		t.Fatalf("%v, %v", listed, err)
 	}
-	manual, err := os.ReadFile("../../../../docs/reference/command-line.md")
+	manual, err := os.ReadFile("../../../../docs/guides/command-line.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +93,7 @@ func TestEveryToolHasACommand(t *testing.T) {
 			continue // its command is "skerry mcp call"
 		}
 		if !strings.Contains(string(manual), "`"+tool.Name+"`") {
-			t.Errorf("%s: docs/reference/command-line.md does not tell which command does the same", tool.Name)
+			t.Errorf("%s: docs/guides/command-line.md does not tell which command does the same", tool.Name)
 		}
 		var commands []*cobra.Command
 		for _, name := range by.commands {
