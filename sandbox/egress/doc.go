@@ -47,4 +47,10 @@
 // target. A limit of the execution gives 429, a limit of the runner 503, and a failure to reach the server
 // 502 or 504. The log has up to 20 allowed and 20 other requests for each execution and second. Further
 // ones are only counted.
+//
+// The gateway has no SOCKS, because a small protocol is harder to misparse. It cannot carry the connections
+// between the ranks of a multi-node job, so those need a host policy, which bypasses the gateway.
+//
+// A direct connection opens before the gateway has reached the server, on every port that the policy has for
+// any host. The kernel refuses all other ports, so the gateway neither logs nor counts those attempts.
 package egress

@@ -21,6 +21,14 @@ const (
 )
 
 // Reasons of refusals; they are labels of metrics and part of denials.
+//
+// A request that the policy forbids gets status 403 with not_allowed, address_not_listed, address_spelling,
+// special_address (the address is not public), policy_removed, or host_mismatch (the Host header is not the
+// tunnel's host). For sni_mismatch and not_tls, the gateway closes the connection instead.
+//
+// An execution's own max_connections and max_bytes give 429. gateway_connections gives 503, and means the
+// runner's network.max_connections, or the share of it that one family of agents may use. A malformed or slow
+// request gives 400, 408, 431 or 505. The other reasons are failures to reach the server, and give 502 or 504.
 const (
 	reasonNotAllowed  = "not_allowed"
 	reasonAddress     = "address_not_listed"

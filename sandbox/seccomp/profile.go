@@ -16,7 +16,7 @@ import (
 // seldom tested parts of the kernel. Most need a capability that the sandbox
 // lacks anyway; the profile is a second wall.
 var denied = []string{
-	// Name spaces and mounts.
+	// Name spaces and mounts. Most escapes through a kernel bug start with a new namespace.
 	"unshare", "setns", "mount", "umount", "umount2", "pivot_root", "chroot",
 	"open_tree", "open_tree_attr", "move_mount", "fsopen", "fsmount", "fsconfig", "fspick", "mount_setattr",
 	// The kernel itself.
@@ -26,7 +26,7 @@ var denied = []string{
 	"settimeofday", "stime", "clock_settime", "clock_settime64", "clock_adjtime", "clock_adjtime64", "adjtimex",
 	// Keys, which are not divided by name space.
 	"add_key", "request_key", "keyctl",
-	// Large attack surfaces.
+	// Large attack surfaces, whose operations a filter cannot inspect.
 	"io_uring_setup", "io_uring_enter", "io_uring_register", "userfaultfd",
 	// Other processes.
 	"ptrace", "process_vm_readv", "process_vm_writev", "process_madvise", "kcmp", "pidfd_getfd",
@@ -66,6 +66,7 @@ func denying(names []string) *specs.LinuxSeccomp {
 	// clone3's flags lie in memory, where no filter sees them. The C libraries
 	// fall back to clone.
 	rules = append(rules, deny(unix.ENOSYS, "clone3"))
+	// These two ioctls can inject input into a terminal.
 	for _, request := range []uint64{unix.TIOCSTI, unix.TIOCLINUX} {
 		rules = append(rules, when(deny(unix.EPERM, "ioctl"), arg(1, specs.OpMaskedEqual, low32, request)))
 	}

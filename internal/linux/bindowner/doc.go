@@ -35,4 +35,11 @@
 //     chroot is killed.
 //   - A reported call can return EINTR if a signal handler lacks SA_RESTART, and EAGAIN at the limit on
 //     processes. Under a debugger, it returns EPERM.
+//
+// A program with threads that switches to the owner's gid and another uid gets that group only as a
+// supplementary group, and only if it asks for that. If the owner's uid is above the sandbox's range, a
+// program with threads that switches to it gets 0 from getuid until its next exec.
+//
+// If the image has a user with the owner's uid, a process with that uid gets CAP_DAC_OVERRIDE and CAP_FOWNER,
+// so that it can still use that user's files. It can run Skerry's sudo, but not the image's /usr/bin/sudo.
 package bindowner

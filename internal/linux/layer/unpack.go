@@ -25,6 +25,15 @@ const (
 )
 
 // unpacker extracts a layer into the helper's root directory.
+//
+// The result differs from containerd's in these cases:
+//
+//   - A path that starts with ".." is refused. containerd keeps it inside the root.
+//   - A path through a symlink whose target is not in the layer is refused if the link is absolute or
+//     contains "..". containerd creates the target.
+//   - The entry of a hard link does not change its file's owner, mode or time.
+//   - A device is dropped, so a lower layer's file of that name stays. The device 0:0 is a whiteout in both.
+//   - The modification time is also used as the access time, and a time before 1970 is kept.
 type unpacker struct {
 	job
 	selector

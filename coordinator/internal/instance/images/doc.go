@@ -43,4 +43,8 @@
 // For a pull without a platform, a storage runner takes the first variant that exists of these: the
 // architecture of the pool's pilots that are up, the pool's label "arch", the architecture of the pool's
 // last pilot, its own, and any other.
+//
+// Only a start borrows an image. Pulls, replicas, moves and handovers leave a whole image on their receiver,
+// and so does a start whose loan fails. A borrower that has instances copies the rest urgently when it begins
+// to leave, unless it is a pilot whose agents' storage runners have the image.
 package images

@@ -76,4 +76,13 @@
 // a Range request. A host that has never responded to this daemon gets only a twentieth of that time if it
 // has no address or route, or if a mirror has already failed. The mirror's error is then reported, because
 // a site with mirrors often cannot reach the registry.
+//
+// A pull obeys a registry's Retry-After header, but gives up if that asks for more time than is left.
+//
+// # Differences from containerd's pulls
+//
+// If a mirror lacks a layer, a pull resolves the name again at the next source, and keeps the layers that it
+// has. containerd asks the next host only for that layer. A pull uses one connection for each layer, and no
+// Content-Encoding. It resolves a tag with GET instead of HEAD, and does not fetch a manifest that is served
+// only as a blob. It accepts an index that has only a newer CPU variant, such as amd64/v3.
 package imagestore

@@ -7,6 +7,9 @@ import (
 )
 
 // EmulatedCommandEnded counts a command whose end may be due to the slowness of emulation.
+//
+// Docker's API has no timeouts, so a harness enforces its own by killing the command or removing the container.
+// That looks the same as the end of a background server, so kills are counted separately from timeouts.
 type EmulatedCommandEnded struct {
 	Verdict *skerryv1.Verdict
 	Main    bool

@@ -8,6 +8,9 @@
 //
 // A tag moves when its build is ready. If a listener stops, its builds end about 30 seconds later, and the
 // next build takes their finished steps from the cache.
+//
+// Builds of one template can run concurrently, and one listener runs their identical steps once. A CMD that
+// only idles, such as "sleep infinity", is left out, because the SDKs would delay each start by 20 seconds for it.
 package templates
 
 import (
