@@ -30,4 +30,9 @@
 // An image gets the host's driver and uses its own toolkit. Driver libraries are mounted one
 // by one in a directory of their own: a sandbox cannot run ldconfig, and a system directory on
 // the search path would override the image's libraries.
+//
+// Each device is probed in a sandbox before its first lease and after every lease. The chips of
+// an instance that holds them are read after each of its commands, and tested when it stops.
+// The test program first waits for the driver to free the last lease's memory. Memory that stays
+// in use is attributed to a process outside Skerry, unless it belongs to a process of that lease.
 package npu

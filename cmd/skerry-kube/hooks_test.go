@@ -63,7 +63,7 @@ func TestUpgradeNamesOnlyBusyPermanentRunners(t *testing.T) {
 
 // Helm waits five minutes by default, which is less than one drain or handover.
 func TestManualGivesHelmTimeForDrains(t *testing.T) {
-	for _, page := range []string{"operate/kubernetes.md", "operate/kubernetes-pools.md", "reference/kubernetes.md"} {
+	for _, page := range []string{"operate/kubernetes.md", "operate/kubernetes-pools.md"} {
 		text, err := os.ReadFile("../../docs/" + page)
 		if err != nil {
 			t.Fatal(err)

@@ -4,4 +4,8 @@
 //
 // Placement is a pure function of the state and the request. In a large cluster the leader
 // keeps a heap of its order for a second, and rereads only the runners at the top.
+//
+// Runners with the requested volumes come first, then those with enough free chips, CPUs and
+// memory, then those with a free slot. The policy orders the rest. An unhealthy runner is chosen
+// only if no healthy one is eligible.
 package placement

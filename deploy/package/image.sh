@@ -1,6 +1,11 @@
 #!/usr/bin/env bash
 # Builds the OCI archive of localhost/skerry:TAG for make image. PROGRAMS is a directory of programs that are already built.
 # Usage, from the top of the source tree: image.sh VERSION TAG ARCHIVE ARCHES [PROGRAMS]
+#
+# The base layer is Debian 12, from the mirrors of the host's apt or from DEBIAN_MIRROR and DEBIAN_SECURITY_MIRROR.
+# It is cached for a week. Delete ~/.cache/skerry/image before a release, to get the newest security updates.
+# The top layer has what make install puts in /usr/local, and skerry-kube. It is not compressed, so a rebuild is fast.
+# Before Linux 6.7, building for the other architecture needs the package qemu-user-static.
 set -euo pipefail
 shopt -s inherit_errexit
 umask 022

@@ -79,7 +79,7 @@ func TestMembersFollowTheNumberOfCoordinators(t *testing.T) {
 	r.sh("SKERRY_TOKEN=" + root + " skerry token list")
 }
 
-// These are the steps of docs/reference/kubernetes.md.
+// These are the steps of docs/operate/kubernetes.md.
 func TestLostVolumesNeverMakeASecondCluster(t *testing.T) {
 	r := install(t, "coordinators: {replicas: 3}")
 	cluster, ann := r.clusterID(), r.agent("ann")

@@ -1,5 +1,25 @@
 #!/usr/bin/env bash
-# A one-node Kubernetes for tests, in its own namespaces; see docs/develop/kubernetes.md.
+# A one-node Kubernetes 1.34 for tests. It needs root, micromamba, and Debian 12 on amd64 with cgroup v1.
+# "make test-long SUITE=kubernetes" runs the tests on it, and leaves the logs in /var/tmp/skerry-kubernetes/log.
+# To use a node by hand:
+#
+#   deploy/scripts/setup.sh kubernetes
+#   make build build-kube image ARCHES=amd64 PROGRAMS=bin VERSION=dev
+#   e2e/kubernetes/node.sh start /var/tmp/node
+#   e2e/kubernetes/node.sh import /var/tmp/node dist/skerry-dev.oci.tar
+#   e2e/kubernetes/node.sh exec /var/tmp/node kubectl get nodes
+#   e2e/kubernetes/node.sh stop /var/tmp/node
+#
+# Every start gives an empty cluster, and nodes in different directories can run concurrently.
+# The node cannot pull images, so a pod must not use the tag latest or imagePullPolicy: Always.
+#
+# The node has containerd 2, RBAC, ClusterIP and NodePort Services, CoreDNS, and 30 volumes in the default class "local".
+# Its address is 10.244.0.1. deploy/tools/deviceplugin offers eight simulated chips as huawei.com/Ascend910, without CANN.
+# It has no load balancer, Volcano, Kueue or AppArmor, and does not enforce network policies.
+#
+# The node has its own namespaces, private system directories and no route out. The kubelet and kube-proxy would change
+# sysctls of the whole host, so files are mounted over those sysctls, and start and stop fail if one has changed.
+# This prevents accidents. It is no security boundary, because a privileged pod is root on the host's kernel.
 set -euo pipefail
 umask 022
 top=$(realpath "$(dirname "$0")/../..")

@@ -21,4 +21,24 @@
 //
 // Ascend inventory comes from npu-smi, not DCMI. The library needs cgo, and a hang or crash in
 // it would take down the daemon.
+//
+// The driver identifies a mount namespace by its kernel address. A new sandbox that gets the
+// address of an ended one can lose its chip a second later. The runner therefore keeps a lease's
+// namespace open until the next probe ends, or for a minute. This also keeps the toolkit's file
+// system in use. A lease that began before a restart of the daemon is not protected.
+//
+// Each scan reads the fault codes of the chips whose health is not OK, and of one more chip in turn.
+//
+// # Evidence
+//
+// None of this has run on real hardware. It rests on these sources:
+//
+//   - Namespaces and numbering under a device cgroup: the source of the 910B, A3 and 950 driver.
+//     The 310P's driver is not published, so a driver may renumber chips, hide them or ignore the cgroup.
+//   - That a program can use one die of an A3 card: the runtime's source, and one public report.
+//   - Card and chip numbers, and the reset command: the source of npu-smi.
+//   - Topology rules and the actions of fault codes: MindCluster, and the severities in the drivers.
+//     That a faulty compute kernel causes the two bus errors is inferred.
+//   - Rank tables, hccn_tool and spod-info: the CANN manuals and published scripts.
+//   - Idle memory, process lists and wedged chips: published output and bug reports.
 package ascend

@@ -9,4 +9,7 @@
 // Vendors list the same hardware by several names, and all of it together as
 // "all". Each piece is offered once: of the devices of a kind, those whose nodes no
 // other has a part of, by the first of their names.
+//
+// Two hooks are emulated. For update-ldcache, the mounted libraries appear under their SONAMEs in
+// /.skerry/lib. For create-symlinks, an image gets the link's target mounted at the link's path.
 package cdi

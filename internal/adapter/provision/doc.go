@@ -10,4 +10,9 @@
 // again instead of submitting another.
 //
 // Listing jobs is costly for a site, so between two lists only the coordinator is asked for new demand.
+//
+// Jobs of several nodes are submitted before those of one. If the pool's maximum allows, a
+// replacement is queued before a busy pilot reaches its time limit; jobs of several nodes get none.
+// After a failure, the provisioner submits one job at a time, with growing pauses. It avoids the
+// nodes on which jobs have failed to start, unless the job cannot run without them.
 package provision

@@ -13,4 +13,7 @@
 // A usage row lists the agent's ancestors, so deleting a child does not refund its parent's
 // quota. Quotas are records, checked against sums that are at most a second old. Before a
 // refusal for storage, the leader asks the runners for their current heads.
+//
+// A running execution is counted every 15 seconds, in the days in which it runs. Without a
+// reservation, its resident memory is sampled at that interval. Storage is sampled every 10 minutes.
 package usage

@@ -14,4 +14,15 @@
 //
 // Append pipelining is off, because the library can deadlock when a follower rejects an
 // append.
+//
+// On a full disk, an append to the log fails immediately. Two writes are instead repeated until
+// they succeed, because the library cannot recover from their failure: a new term, and the
+// replacement of entries that conflict with the leader's. The member does not vote meanwhile.
+//
+// A restore is acknowledged when a majority has the snapshot. A leader that loses contact before
+// then exits with ErrRestoreCut. If the others have continued without the restore, each member
+// that has the snapshot exits with ErrDiverged.
+//
+// Elections and timeouts need no synchronized clocks. Timers, timestamps and the expiry of tokens
+// and certificates use the leader's clock.
 package consensus

@@ -48,4 +48,9 @@
 // returns; until then it is the first replica. One command removes a pilot's runner,
 // certificate holder, join token and branches. Pilot names are random and reserved, so an old
 // certificate needs no deny record.
+//
+// Handover. A pilot that leaves accepts no new work, and lets its work continue until
+// pilot.handover before its allocation ends. It then cancels that work and copies what remains
+// to the home. Little remains, because commits, artifacts and finished executions are copied as
+// they occur. The leader then removes the pilot, and its daemon exits with status 0.
 package pools

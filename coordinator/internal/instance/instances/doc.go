@@ -38,4 +38,9 @@
 //
 // The command that marks a runner as down lists the instances, named volumes and named images that
 // only it has, so that a later leader can name a loss.
+//
+// Among permanent runners, a start prefers those with the image, then those with the fewest
+// instances, then those with the most free memory. Pilots are instead filled up to one instance
+// per CPU, so that the others can become idle and end. Beyond that, the pilot with the fewest
+// instances per CPU is next. A pilot with much less time left than the others comes after them.
 package instances

@@ -7,4 +7,7 @@
 // The package stores nothing. A lease is an execution, so a later daemon finds it by its key, and
 // counts an instance's devices from its executions. The coordinator admits each lease for the token
 // that granted them, so a revocation or a quota applies as it does to a call from outside.
+//
+// A restart of the daemon interrupts neither a caller's wait nor its command. The caller exits only
+// when the daemon is back, because only the daemon knows whether the result is valid.
 package leases
