@@ -1,6 +1,12 @@
 // Package conda manages environments of conda packages, which have their
 // interpreter and libraries in their own prefix and need nothing of the host. A
 // command line of conda's family does it, or py-rattler.
+//
+// Activation runs once after each conda change, in a sandbox. It reads etc/conda/env_vars.d and
+// sources etc/conda/activate.d, and the revision keeps the resulting variables.
+//
+// Channel indexes are kept between the changes of an environment, so a failed solve is repeated with a
+// fresh index. A conda package stays installed while a pip or CRAN package needs it.
 package conda
 
 import (

@@ -1,5 +1,10 @@
 // Package pip manages Python packages with pip, or with uv, in environments
 // that venv made of the host's interpreter, and above conda's packages.
+//
+// Downloaded wheels and sdists enter the runner's archive cache, from which locked or hashed packages
+// are installed without contacting the index. An sdist is still built each time, and git repositories
+// and build dependencies are downloaded each time. uv has no --prefer-binary, so pip runs a change
+// that has this option.
 package pip
 
 import (

@@ -1,5 +1,9 @@
 // Package rlang manages R packages of CRAN, of Bioconductor and of local repositories
 // of the same form. It uses the host's R, or that of a conda environment.
+//
+// If the indexes have several versions of a package, the highest one that this R can install is
+// chosen, unless a version is pinned. A repository that cannot be read is skipped, as in
+// install.packages. If a package is then missing, the error names that repository.
 package rlang
 
 import (

@@ -20,4 +20,9 @@
 // A conda tool's cache is inside the prefix, because hard links cannot cross mounts. The
 // daemon moves it out before the commit, and caches its archives and removes it in the
 // background.
+//
+// Only heads and revisions in use exist as directories; a rollback restores any other revision from
+// the store. Under data_dir/environments, REVISION/tree is what commands see, .files is the pool,
+// REVISION/build is the private copy for the next change, and .archives has downloaded packages by
+// SHA-256. A change that finds no private copy first writes the whole prefix.
 package environments

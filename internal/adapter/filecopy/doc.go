@@ -14,4 +14,12 @@
 //
 // What a workspace sends is hostile, and so are the paths that a model names. Every access to local
 // files goes through an os.Root, and a file appears under its name only when it is complete.
+//
+// The record of common versions belongs to one local directory and one path in one workspace. It is
+// stored in skerry/sync in the user's cache directory. Creating, deleting or renaming a file counts as
+// a change, as does changing its type. The executable bit is compared separately from the content.
+//
+// Local ignore rules are git's: .gitignore files up to the repository's root, info/exclude and the
+// global ignore file. They never exclude a tracked file. In the workspace, only .gitignore files
+// count.
 package filecopy

@@ -27,4 +27,12 @@
 //
 // The file tools use the workspace's text, glob and search code on an instance's bytes. This
 // can run in a coordinator, so each read has a time limit, and images are not downscaled.
+//
+// A shortened result shows its head and tail, and names the call that reads the rest. That
+// continuation may repeat bytes if a command wrote both streams concurrently, but it skips none. Reads
+// of a stored result are never refused; a model that reads much or repeatedly gets advice instead.
+//
+// Over HTTP the server has no sessions, so clients keep working after a leader change. A cancellation
+// there looks like a broken connection, and therefore stops nothing. Over stdio, a cancellation stops
+// a command only in its first 30 seconds, because a client's timeout looks the same.
 package mcp

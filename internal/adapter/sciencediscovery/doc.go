@@ -3,4 +3,9 @@
 //
 // The ScienceDiscovery listener stores a submission before it starts it, because the control
 // plane submits only once.
+//
+// Executions set killOnExit, because ScienceDiscovery's own runner kills background processes as soon
+// as the main process exits. The file routes include sensitive paths, because they serve the control
+// plane and not a model. An environment NAME is the listener's environment inherited.NAME, which its
+// descendants may use, and a skill bundle is the artifact AGENT/skills/ID.tar.
 package sciencediscovery

@@ -8,11 +8,19 @@
 // # Budgets
 //
 // A Budget limits whatever else an agent makes a daemon hold: memory, descriptors, goroutines, temporary
-// files or time in a parser. A Gate is a Budget of turns. docs/reference/input-limits.md lists them all.
+// files or time in a parser. A Gate is a Budget of turns. docs/reference/input-limits.md lists those that users can reach.
 // These rules hold for each:
 //
 //   - The caller is the agent's family, because an agent can create children at will.
 //   - Work reserves before it takes, and releases when it ends or its caller leaves.
 //   - Work that holds a reservation does not wait for another one of the same Budget.
 //   - Only a Gate makes one family wait for another, so nothing inside it waits for a client or the network.
+//
+// # Where input is decoded
+//
+// The daemons decode API and MCP messages, dependency files, skills, job configs, notebooks and the
+// images that a model reads. Other formats that an agent controls are parsed in confined processes.
+// PDFs, web pages, subagent definitions, evolve's data and SIF files go to runnerd-tools. Package
+// managers unpack packages in their sandboxes, a helper process parses image layers, and the CLI
+// parses Dockerfiles and zip files.
 package decodelimit

@@ -1,5 +1,19 @@
 // Package evolve improves a program or text by letting a model rewrite it and
 // scoring each candidate on held-out cases.
+//
+// Each candidate is an execution in the emptied workspace of a reusable child agent. If a runner loses
+// the execution or is unreachable for five minutes, the candidate runs on another runner.
+//
+// A data set's metric m becomes a score from 0 to 1 as the run's normalize setting says. By default
+// the score is m for a metric to maximize, and 1/(1+m) for one to minimize. With relative_to_baseline
+// it is m/(b+m) or b/(b+m), where b is the starting point's metric. A model's judgement is the median
+// of one grading per shard.
+//
+// Before a run, the probe scores the starting point and a damaged copy of it on the gate shards. The
+// lead is the difference between those scores. The run is refused if the lead is 0.01 or less, or if
+// the starting point's score is closer to 1 than a quarter of the lead. A scoring script is also
+// refused if its scores vary by half the lead, or if it rates a candidate that cannot be imported as
+// highly as the starting point.
 package evolve
 
 import (

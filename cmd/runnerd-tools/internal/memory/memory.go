@@ -1,4 +1,10 @@
 // Package memory searches an agent's notes, transcripts and project records.
+//
+// Each search first indexes the memory files that have changed. If that takes over 10 seconds, the
+// search returns literal matches and says so. Matches are ranked with BM25.
+//
+// The session tools read agents/AGENT/sessions in the workspace. There, sessions.json has a summary
+// and an update time for each session ID, and ID.log.jsonl, or else ID.jsonl, has one entry per line.
 package memory
 
 import (

@@ -1,4 +1,10 @@
 // Package model calls the operator's OpenAI-compatible chat endpoint.
+//
+// The client adapts to the server without settings. It sends reasoning_content back with the
+// conversation, as DeepSeek requires, until a server refuses that field. It switches to
+// max_completion_tokens if a model refuses max_tokens. It fills empty messages and replaces unusual
+// tool names, which MindIE refuses. A reply that was cut off in transit is requested again, and never
+// used in part.
 package model
 
 import (

@@ -2,6 +2,13 @@
 //
 // A stdio server shares its worker's sandbox, so that worker has no API credential
 // and no secret but the server's own. Downloads run in a separate worker.
+//
+// After a server crashes or times out, the next call starts a new session. If an HTTP server has
+// restarted and no longer knows the session, the call is sent again in a new one.
+//
+// After a broken connection, a download asks only for the missing bytes. That needs a server that
+// accepts ranges, and an ETag, a Last-Modified date or a checksum. The download fails after five
+// attempts without progress.
 package sources
 
 import (

@@ -2,6 +2,10 @@
 //
 // A hint is a fact and then remedies, separated by "; ". Each remedy stands alone,
 // because clients drop those that name a tool or parameter which the caller lacks.
+//
+// A hint is a guess from the command's text, its exit code and the last 4 KiB of each stream. A
+// command that succeeds gets one only if it stored settings in a temporary HOME, or hid a failed
+// install, activation or module load.
 package hint
 
 import (

@@ -9,4 +9,8 @@
 //
 // The daemon holds a request to a worker open. A worker exits without one unless it has
 // background work, so only busy workers outlive the daemon.
+//
+// A worker has a command's default limits, but takes no execution slot. Its files are in
+// data_dir/workers, outside quotas and snapshots. A starting daemon deletes the files of workers that
+// were unused for 30 days.
 package toolhost
