@@ -7,6 +7,10 @@
 //
 // Channel indexes are kept between the changes of an environment, so a failed solve is repeated with a
 // fresh index. A conda package stays installed while a pip or CRAN package needs it.
+//
+// A revision that was stored without its requested specs gets them from its retained history at the
+// next change. If that history is incomplete, all conda packages of the oldest retained revision count
+// as requested. A lock marks its requested packages, and an explicit list requests all of them.
 package conda
 
 import (

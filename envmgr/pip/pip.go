@@ -5,6 +5,9 @@
 // are installed without contacting the index. An sdist is still built each time, and git repositories
 // and build dependencies are downloaded each time. uv has no --prefer-binary, so pip runs a change
 // that has this option.
+//
+// Exports put a package's options, such as --no-build-isolation, in a comment, because pip does not
+// accept them in a requirements file.
 package pip
 
 import (

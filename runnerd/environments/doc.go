@@ -24,5 +24,7 @@
 // Only heads and revisions in use exist as directories; a rollback restores any other revision from
 // the store. Under data_dir/environments, REVISION/tree is what commands see, .files is the pool,
 // REVISION/build is the private copy for the next change, and .archives has downloaded packages by
-// SHA-256. A change that finds no private copy first writes the whole prefix.
+// SHA-256. A change that finds no private copy first writes the whole prefix. That happens after a
+// base, a lock, a rollback, a shipment or a failure that altered files, and while a command still uses
+// the interim tree.
 package environments

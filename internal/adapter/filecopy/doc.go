@@ -22,4 +22,9 @@
 // Local ignore rules are git's: .gitignore files up to the repository's root, info/exclude and the
 // global ignore file. They never exclude a tracked file. In the workspace, only .gitignore files
 // count.
+//
+// Skerry does not know which files are a build's sources, so it prefers an unnecessary rebuild to an
+// outdated output. A sync assumes that a source is synced before its outputs are. Among files that were
+// first synced together, the older one is the possible source. The two machines' clocks need not agree,
+// except to decide which side changed a file later.
 package filecopy

@@ -23,4 +23,9 @@
 // PDFs, web pages, subagent definitions, evolve's data and SIF files go to runnerd-tools. Package
 // managers unpack packages in their sandboxes, a helper process parses image layers, and the CLI
 // parses Dockerfiles and zip files.
+//
+// An API message is decoded only after it has arrived whole, and each daemon decodes four messages
+// over 64 KiB at a time. MCP messages use at most half of the coordinator's CPUs, and the family that
+// has used the least goes first. A runner decodes two dependency files at a time, and one each of job
+// configs, skill archives, images and notebooks.
 package decodelimit

@@ -12,8 +12,8 @@
 // Before a run, the probe scores the starting point and a damaged copy of it on the gate shards. The
 // lead is the difference between those scores. The run is refused if the lead is 0.01 or less, or if
 // the starting point's score is closer to 1 than a quarter of the lead. A scoring script is also
-// refused if its scores vary by half the lead, or if it rates a candidate that cannot be imported as
-// highly as the starting point.
+// refused if two scorings of the starting point differ by half the lead or more, if it crashes on the
+// damaged copy, or if it rates a candidate that cannot be imported as highly as the starting point.
 package evolve
 
 import (

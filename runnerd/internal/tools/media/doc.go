@@ -6,5 +6,6 @@
 // Gray values of more than 8 bits, signed or floating-point values, and masks with labels below 16 are
 // scaled, so that the lowest value becomes black and the highest white. If outliers such as hot pixels
 // would take over half of that range, the outer 0.1% on each side are clipped. Colors of more than 8
-// bits keep their format's range, unless they stay in its lowest quarter or leave it.
+// bits keep their format's range, unless they all lie in its lowest quarter, or some lie outside that
+// range. Then they are scaled like gray values.
 package media
