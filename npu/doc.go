@@ -33,6 +33,7 @@
 //
 // Each device is probed in a sandbox before its first lease and after every lease. The chips of
 // an instance that holds them are read after each of its commands, and tested when it stops.
-// The test program first waits for the driver to free the last lease's memory. Memory that stays
-// in use is attributed to a process outside Skerry, unless it belongs to a process of that lease.
+// The test program, which the code calls an exercise, first waits up to memoryReturn for the driver
+// to free the last lease's memory. Memory that stays in use is attributed to a process outside
+// Skerry, unless the vendor's tool still lists a process of that lease.
 package npu

@@ -6,6 +6,6 @@
 // keeps a heap of its order for a second, and rereads only the runners at the top.
 //
 // Runners with the requested volumes come first, then those with enough free chips, CPUs and
-// memory, then those with a free slot. The policy orders the rest. An unhealthy runner is chosen
-// only if no healthy one is eligible.
+// memory, then those with a free slot. The policy orders the rest. This package rejects an
+// unhealthy runner; package routing falls back on one if no healthy runner is eligible.
 package placement

@@ -34,11 +34,13 @@
 // None of this has run on real hardware. It rests on these sources:
 //
 //   - Namespaces and numbering under a device cgroup: the source of the 910B, A3 and 950 driver.
-//     The 310P's driver is not published, so a driver may renumber chips, hide them or ignore the cgroup.
+//     The 310P's driver is not published, so the runner accepts a driver that renumbers chips, one that
+//     only hides them, and one that ignores the cgroup.
 //   - That a program can use one die of an A3 card: the runtime's source, and one public report.
 //   - Card and chip numbers, and the reset command: the source of npu-smi.
 //   - Topology rules and the actions of fault codes: MindCluster, and the severities in the drivers.
 //     That a faulty compute kernel causes the two bus errors is inferred.
-//   - Rank tables, hccn_tool and spod-info: the CANN manuals and published scripts.
+//   - Rank tables, hccn_tool and spod-info: the CANN manuals and published scripts. HCCL has never
+//     read one of these tables.
 //   - Idle memory, process lists and wedged chips: published output and bug reports.
 package ascend

@@ -9,4 +9,7 @@
 // that it was submitted with. A queued job with a different script is outdated.
 //
 // Inside an allocation, a Step stands in for Slurm's commands.
+//
+// A job gets the variables of a fresh login (--export=NONE). A profile that ends with "exec tcsh -l"
+// leaves it without HOME, USER and LOGNAME, so the batch script sets those if they are missing.
 package slurm

@@ -15,5 +15,7 @@
 // refusal for storage, the leader asks the runners for their current heads.
 //
 // A running execution is counted every 15 seconds, in the days in which it runs. Without a
-// reservation, its resident memory is sampled at that interval. Storage is sampled every 10 minutes.
+// reservation, its resident memory is sampled at that interval. A runner with hundreds of instances
+// samples their memory less often. Storage is sampled every 10 minutes, and today's value also
+// includes the current size.
 package usage

@@ -24,5 +24,6 @@
 // that has the snapshot exits with ErrDiverged.
 //
 // Elections and timeouts need no synchronized clocks. Timers, timestamps and the expiry of tokens
-// and certificates use the leader's clock.
+// and certificates use the leader's clock. If that clock jumps, a timer fires early or late, but
+// only once.
 package consensus

@@ -1,4 +1,7 @@
 // Package links holds the live connections to runners.
+//
+// Runners' connection attempts are not limited, even when all of them reconnect together. A refusal
+// would come after the TLS handshake, and so would only cause another handshake.
 package links
 
 import (

@@ -51,6 +51,12 @@
 //
 // Handover. A pilot that leaves accepts no new work, and lets its work continue until
 // pilot.handover before its allocation ends. It then cancels that work and copies what remains
-// to the home. Little remains, because commits, artifacts and finished executions are copied as
+// to the home. A pilot without a time limit stops its instances as soon as it leaves.
+// Little remains to copy, because commits, artifacts and finished executions are copied as
 // they occur. The leader then removes the pilot, and its daemon exits with status 0.
+//
+// Failures of visits. Without a leader, running commands continue and held ones wait. While the home
+// is down, a visiting workspace can be read and written, but starts no command. Commits are copied
+// home as they occur, so the workspace survives the removal of the visited runner. A drain waits for
+// the commands that a runner holds, and for its visitors, which leave when they are idle.
 package pools

@@ -39,8 +39,11 @@
 // The command that marks a runner as down lists the instances, named volumes and named images that
 // only it has, so that a later leader can name a loss.
 //
-// Among permanent runners, a start prefers those with the image, then those with the fewest
-// instances, then those with the most free memory. Pilots are instead filled up to one instance
+// Among permanent runners, a start prefers those with the free chips that it needs, then those with
+// the image unless they are much busier than the rest, then those with the fewest instances, and
+// then those with the most free memory. need.prefer has the whole order.
+//
+// Pilots are instead filled up to one instance
 // per CPU, so that the others can become idle and end. Beyond that, the pilot with the fewest
 // instances per CPU is next. A pilot with much less time left than the others comes after them.
 package instances
