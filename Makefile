@@ -87,6 +87,12 @@ docs: build ## Regenerate docs/reference from the code
 	@SKERRY_UPDATE=1 SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -count=1 -run '^TestReference' \
 		$$(git grep --untracked -l '^func TestReference' -- '*_test.go' | xargs dirname | sort -u | sed 's|^|./|')
 
+.PHONY: site
+site: ## Build the manual as a static site, with search and llms.txt, into dist/site/
+	@deploy/scripts/setup.sh mkdocs
+	@rm -rf '$(DIST)/site'
+	@python3 deploy/site/build.py /opt/skerry-tools/mkdocs '$(DIST)/site'
+
 .PHONY: fmt
 fmt: ## Format Go and proto files
 	@gofmt -l -w $$(git ls-files '*.go') && if [ -x bin/tools/buf ]; then bin/tools/buf format -w; fi

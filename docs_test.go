@@ -1,6 +1,7 @@
 package skerry
 
 import (
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,11 +12,13 @@ import (
 )
 
 var (
-	localLink   = regexp.MustCompile(`\]\(([\w./-]*)(?:#([\w-]+))?\)`)
-	heading     = regexp.MustCompile(`(?m)^#+ (.*)`)
-	codeBlock   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
-	testName    = regexp.MustCompile(`\bTest[A-Z]\w+`)
-	punctuation = regexp.MustCompile(`[^\w -]`)
+	localLink    = regexp.MustCompile(`\]\(([\w./-]*)(?:#([\w-]+))?\)`)
+	heading      = regexp.MustCompile(`(?m)^#+ (.*)`)
+	codeBlock    = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	codeSpan     = regexp.MustCompile("`[^`]+`")
+	shellComment = regexp.MustCompile(`(?m) +# .*$`)
+	testName     = regexp.MustCompile(`\bTest[A-Z]\w+`)
+	punctuation  = regexp.MustCompile(`[^\pL\pN_ -]`)
 )
 
 // pages returns the text of each page that matches a pattern.
@@ -90,14 +93,74 @@ func TestEveryPageIsInItsIndex(t *testing.T) {
 	}
 }
 
-func TestGuidesAreShortAndBeginWithAnExample(t *testing.T) {
-	for page, text := range pages(t, "docs/guides/[a-z]*.md") {
-		if n := len(strings.Fields(text)); n >= 900 {
-			t.Errorf("%s has %d words; move its edge cases to docs/reference, or split it", page, n)
+func TestTopicsAreShortAndBeginWithAnExample(t *testing.T) {
+	for page, text := range pages(t, "docs/guides/[a-z]*.md", "docs/operate/[a-z]*.md") {
+		// Readers search these pages for one message or release.
+		if slices.Contains([]string{"alerts.md", "troubleshooting.md", "upgrade.md"}, filepath.Base(page)) {
+			continue
+		}
+		if n := len(strings.Fields(text)); n > 1500 {
+			t.Errorf("%s has %d words; see CONTRIBUTING.md for where each fact belongs", page, n)
 		}
 		introduction, _, hasExample := strings.Cut(text, "```")
 		if !hasExample || len(strings.Fields(introduction)) > 100 {
 			t.Errorf("%s has no example within its first 100 words", page)
+		}
+		if all := anchors(page); slices.Contains(all[:len(all)-1], "limits") {
+			t.Errorf("%s has sections after Limits", page)
+		}
+	}
+}
+
+func handWrittenPages(t *testing.T) map[string]string {
+	t.Helper()
+	all := pages(t, "docs/*.md", "docs/*/*.md")
+	maps.DeleteFunc(all, func(_, text string) bool { return strings.HasPrefix(text, "<!-- Generated") })
+	return all
+}
+
+func TestTheManualIsShort(t *testing.T) {
+	const maxPages, maxWords = 110, 85_000
+	all, words := handWrittenPages(t), 0
+	for _, text := range all {
+		words += len(strings.Fields(text))
+	}
+	if len(all) > maxPages || words > maxWords {
+		t.Errorf("docs has %d hand-written pages and %d words, but the limits are %d and %d; see CONTRIBUTING.md for where each fact belongs",
+			len(all), words, maxPages, maxWords)
+	}
+}
+
+func TestEachTopicHasOnePage(t *testing.T) {
+	byName := map[string]string{}
+	for page := range handWrittenPages(t) {
+		name := filepath.Base(page)
+		if other, taken := byName[name]; taken && name != "README.md" {
+			t.Errorf("%s and %s have the same topic; merge them", other, page)
+		}
+		byName[name] = page
+	}
+}
+
+// code returns a text's code blocks without their comments, and then the code in its sentences, sorted and without repeats.
+func code(text string) []string {
+	blocks := codeBlock.FindAllString(shellComment.ReplaceAllString(text, ""), -1)
+	spans := codeSpan.FindAllString(codeBlock.ReplaceAllString(text, ""), -1)
+	slices.Sort(spans)
+	return append(blocks, slices.Compact(spans)...)
+}
+
+func TestChineseReadmeHasTheEnglishCommands(t *testing.T) {
+	const chinese = "README.zh-CN.md"
+	all := pages(t, "README*.md", "docs/start/tutorial-*.md")
+	english, _, _ := strings.Cut(all["README.md"], "\n## ")
+	for _, tutorial := range []string{"agent", "environment", "npu"} {
+		english += all["docs/start/tutorial-"+tutorial+".md"]
+	}
+	want, got := append(code(english), "nothing more"), append(code(all[chinese]), "nothing more")
+	for i := range want {
+		if got[i] != want[i] {
+			t.Fatalf("%s has\n%s\nwhere the README's first screen and the tutorials have\n%s", chinese, got[i], want[i])
 		}
 	}
 }

@@ -39,7 +39,9 @@
 // event for a write through a hard link elsewhere.
 //
 // Only events can tell a rename from a write whose mtime was reset. A large file is not reread
-// after a rename if it has had no other event and nobody has it open for writing.
+// after a rename if it has had no other event and nobody has it open for writing. A read
+// lease shows the latter. It is taken before the events are read, because the kernel queues a
+// writer's close event before that writer's descriptor stops blocking leases.
 //
 // Packs share no extents with workspaces: chunks are not aligned to blocks, so that needs
 // another format. Scratch files go to the persistent home instead.
@@ -52,14 +54,22 @@
 // which blocks moves without new Raft state.
 //
 // The walk is parallel, with a stat cache and Git's rule for racy timestamps. A file that
-// keeps changing is marked unstable. Special files are recorded, never opened.
+// keeps changing is marked unstable. Special files are recorded, never opened. The walk opens
+// one name at a time by descriptor, follows no link, crosses no mount, and checks each name's
+// status before and after opening it. On a network file system without O_TMPFILE, the file
+// system's clock is unknown, so the stat cache is not trusted.
 //
 // Heads, pins and leases are in bbolt, with added checksums. The file is checked before bbolt
 // maps it, because bbolt panics on damaged pages where nothing can recover.
 //
 // Garbage collection measures age in packs and collections, never by a clock. Long operations
 // hold a session, and a deduplication hit counts as a use. History is limited in length, and
-// pruned below min_snapshots only on request.
+// pruned below min_snapshots only on request. Only packs that existed at the previous collection,
+// and that no open session can have written to, are collected. The metadata objects in newer packs
+// count as roots.
+//
+// If a mapped index run becomes unreadable, the store fails until it is reopened, which rebuilds
+// the run. Reporting "not found" could make garbage collection remove live data.
 //
 // An indexed directory is not necessarily complete, because a file can have the same bytes. A
 // pull skips a subtree unchecked only below a head, pin or lease.

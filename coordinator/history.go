@@ -13,7 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/instance/history"
 )
 
-// History says how long the records of instances are kept; see docs/reference/faults.md.
+// History says how long the records of instances are kept; see docs/guides/faults.md.
 type History struct {
 	// Time after an instance's end until its record is deleted, at least 1h.
 	MaxAge config.Duration `yaml:"max_age"`

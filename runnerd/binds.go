@@ -12,7 +12,7 @@ import (
 	"skerry.internal/runnerd/internal/host/binds"
 )
 
-// Binds says which of their own directories the users of skerry docker can mount; see docs/operate/volumes.md.
+// Binds says which of their own directories the users of skerry docker can mount; see docs/guides/bind-mounts.md#allow-binds-on-a-shared-runner-admins.
 type Binds struct {
 	// Directories in which a bind's source must be, such as /home. With none, a root daemon allows no binds, and another
 	// daemon allows its own user all.

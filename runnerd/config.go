@@ -163,20 +163,20 @@ type Store struct {
 	// Maximum number of objects in the store. 0 means unlimited.
 	MaxObjects uint64 `yaml:"max_objects"`
 	// New work is refused when the file system of data_dir has less free space than this. Agents that use much of it are refused earlier, and others
-	// may then continue down to a quarter of it; see docs/reference/disk-space.md.
+	// may then continue down to a quarter of it; see docs/operate/disk-space.md.
 	MinFree config.Bytes `yaml:"min_free"`
 	// New work is refused when that file system has fewer free inodes than this.
 	MinFreeInodes uint64 `yaml:"min_free_inodes"`
 	// The percentage of that file system's bytes and inodes that does not count as free. A pod on its node's disk has a default of up to 15.
 	MinFreePercent uint64 `yaml:"min_free_percent"`
 	// The most space that data_dir may take, including min_free. Beyond it, the runner removes a command's largest new files; see
-	// docs/reference/disk-space.md. 0 means unlimited. In a pilot's pod, the default follows limits.ephemeral-storage.
+	// docs/operate/disk-space.md. 0 means unlimited. In a pilot's pod, the default follows limits.ephemeral-storage.
 	DiskLimit config.Bytes `yaml:"disk_limit"`
 	// How snapshots find changed files: auto (fanotify where permitted, else inotify), inotify, or off (walk the whole workspace).
 	ChangeTracking string `yaml:"change_tracking"`
 }
 
-// REAPI is the remote cache for build tools; see docs/reference/store-tools.md.
+// REAPI is the remote cache for build tools; see docs/operate/runners.md#serve-a-build-cache.
 type REAPI struct {
 	// Address of the Remote Execution API build cache. Empty disables it. Without TLS it must be a loopback address.
 	Listen string `yaml:"listen"`

@@ -20,7 +20,7 @@ import (
 	"skerry.internal/runnerd/internal/image/imagestore"
 )
 
-// Images configures the images of instances and commands; see docs/operate/images.md.
+// Images configures the images of instances and commands; see docs/guides/images.md#allow-registries-admins.
 type Images struct {
 	// Images that agents may pull, as HOST/REPOSITORY with an optional :TAG. A * matches any text in the repository or tag, and
 	// *.DOMAIN matches subdomains. Uploads need no entry.

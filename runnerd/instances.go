@@ -11,7 +11,7 @@ import (
 	"skerry.internal/runnerd/internal/instance/occupancy"
 )
 
-// Instances limits long-lived sandboxes; see docs/operate/instances.md.
+// Instances limits long-lived sandboxes; see docs/operate/instance-hosts.md.
 type Instances struct {
 	// Maximum number of instances that are starting, running or paused. 0 refuses instances.
 	Max int `yaml:"max"`

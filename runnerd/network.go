@@ -15,7 +15,7 @@ import (
 	"skerry.internal/sandbox/egress"
 )
 
-// Network says what sandboxes may reach; see docs/operate/network.md.
+// Network says what sandboxes may reach; see docs/guides/network.md#define-network-policies-admins.
 type Network struct {
 	// Policy for executions that request none: "none" or a public policy.
 	Default string `yaml:"default"`
@@ -171,7 +171,7 @@ func (u UpstreamProxy) validate() error {
 	}
 	if !u.AcceptUncheckedAddresses {
 		return &config.FieldError{Field: field + ".accept_unchecked_addresses", Problem: "must be true with a proxy, which resolves names itself",
-			Remedy: "set it if the proxy keeps to public addresses or if allowed names are trusted; see docs/operate/network.md"}
+			Remedy: "set it if the proxy keeps to public addresses or if allowed names are trusted; see docs/guides/network.md#define-network-policies-admins"}
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"skerry.internal/runnerd/internal/cluster/allocation"
 )
 
-// Pilot configures a runner that a pool starts as a batch job; see docs/reference/pools.md.
+// Pilot configures a runner that a pool starts as a batch job; see docs/operate/pools.md.
 type Pilot struct {
 	// End of the allocation, as an RFC 3339 time or in seconds since 1970. Empty means no limit.
 	Expires string `yaml:"expires"`

@@ -14,7 +14,7 @@ import (
 	"skerry.internal/runnerd/internal/exec/launch"
 )
 
-// Project is the host identity of a project's commands; see docs/operate/volumes.md.
+// Project is the host identity of a project's commands; see docs/guides/volumes.md#run-a-projects-commands-as-a-host-user.
 type Project struct {
 	// Name or UID of the user that runs the commands and owns their files. Empty keeps one UID per agent.
 	User string `yaml:"user"`

@@ -13,7 +13,7 @@ import (
 	"skerry.internal/runnerd/internal/tools/toolhost"
 )
 
-// ModelTools configures the model behind subagents and evolve runs; see docs/operate/subagents.md.
+// ModelTools configures the model behind subagents and evolve runs; see docs/guides/subagents.md#configure-the-model-admins.
 type ModelTools struct {
 	// Base URL of an OpenAI-compatible API, such as http://10.0.0.5:8000/v1. Empty disables these tools.
 	URL string `yaml:"url"`

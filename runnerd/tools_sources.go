@@ -16,7 +16,7 @@ import (
 	"skerry.internal/sandbox"
 )
 
-// Source is an MCP server that agents can call; see docs/operate/sources.md.
+// Source is an MCP server that agents can call; see docs/guides/sources.md#register-an-mcp-source-admins.
 type Source struct {
 	// Program and arguments of a stdio server. It must be under /usr or sandbox.read_only. Set either command or url.
 	Command []string `yaml:"command"`

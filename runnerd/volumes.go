@@ -12,7 +12,7 @@ import (
 	"skerry.internal/sandbox"
 )
 
-// Volume is a host directory that commands can request; see docs/operate/volumes.md.
+// Volume is a host directory that commands can request; see docs/guides/volumes.md#set-up-volumes-admins.
 type Volume struct {
 	// Absolute path of the directory on the host.
 	Path string `yaml:"path"`

@@ -20,7 +20,7 @@
 // containerd runs the spec with listed additions, and the bubblewrap backend translates it to
 // arguments. One supervisor serves both, so logs, verdicts, timeouts and restarts are the same
 // code. With containerd, the daemon starts the supervisor and creates the container, whose
-// init connects back; the next daemon completes an interrupted launch. docs/reference/sandbox.md lists
+// init connects back; the next daemon completes an interrupted launch. docs/reference/security.md lists
 // the guarantees.
 //
 // The data directory has mode 0711 and each tree 0700, because bubblewrap resolves descriptors

@@ -13,4 +13,9 @@
 //
 // The wire is not this package's: a Source is what a receiver asks, and
 // Server.Fetch answers. docs/develop/transfer-protocol.md has the rules.
+//
+// To serve a store over HTTP, mount peerrpc.NewHandler. peerrpc.NewClient makes a
+// Source from an HTTP client. PullOptions.Hold lets the caller commit the tree
+// before the pull releases it. A relayed pull is limited by the link's HTTP/2
+// stream window.
 package peer

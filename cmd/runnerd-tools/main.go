@@ -56,7 +56,7 @@ func serve(args []string) error {
 
 func main() {
 	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
-		fmt.Fprintln(os.Stderr, "runnerd-tools is started by runnerd; see docs/reference/toolsets.md")
+		fmt.Fprintln(os.Stderr, "runnerd-tools is started by runnerd; see docs/guides/toolsets.md")
 		os.Exit(2)
 	}
 	if err := commands[os.Args[1]](os.Args[2:]); err != nil {

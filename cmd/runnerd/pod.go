@@ -78,7 +78,7 @@ func (o *podOptions) run(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	if err := o.join(ctx, cfg, log); err != nil {
-		return fmt.Errorf("join the cluster: %w; see docs/reference/kubernetes.md#a-volume-is-lost", err)
+		return fmt.Errorf("join the cluster: %w; see docs/operate/kubernetes.md#a-volume-is-lost", err)
 	}
 	return pilot.Supervise(ctx, podDaemon, o.config, o.drain.String())
 }

@@ -40,7 +40,7 @@ put 644 share/skerry/monitoring deploy/prometheus/prometheus.yml deploy/promethe
 put 644 share/skerry/monitoring/rules deploy/prometheus/rules/*.yml
 put 644 share/skerry/demo deploy/demo/{analyse.py,proteins.fasta}
 put 755 share/skerry/demo deploy/demo/run.sh
-put 644 share/doc/skerry README.md LICENSE
+put 644 share/doc/skerry README.md README.zh-CN.md LICENSE
 [ ! -e "$bin/THIRD_PARTY_NOTICES.txt" ] || put 644 share/doc/skerry "$bin/THIRD_PARTY_NOTICES.txt"
 for part in docs/ docs/*/; do
 	put 644 "share/doc/skerry/${part%/}" "$part"*.*

@@ -89,6 +89,12 @@ for_debian() {
 	later+=(debian)
 }
 
+for_mkdocs() {
+	/usr/bin/python3 -m pip --version >/dev/null 2>&1 || need+=(python3-pip)
+	command -v npm >/dev/null || need+=(nodejs npm)
+	later+=(site_generator)
+}
+
 for_dockerd() {
 	[ -n "$(compgen -G "/usr/lib/*/libdevmapper.so.1.02.1")" ] || need+=(libdevmapper1.02.1)
 	later+=(docker_engine)
@@ -105,8 +111,8 @@ for_bootstrap() {
 }
 
 for_tools() {
-	for tool in test acl apptainer chromium clients debian docker dockerd e2b helm ipykernel irkernel mcp1 micromamba nginx old-bwrap packages \
-		python-dev python3.6 qemu r rattler renv slurm snakemake sshd tcsh torch uv; do
+	for tool in test acl apptainer chromium clients debian docker dockerd e2b helm ipykernel irkernel mcp1 micromamba mkdocs nginx old-bwrap \
+		packages python-dev python3.6 qemu r rattler renv slurm snakemake sshd tcsh torch uv; do
 		for_$tool
 	done
 }
@@ -483,6 +489,19 @@ venv() {
 }
 mcp1_sdk() { venv mcp1; }
 e2b_sdk() { venv e2b; }
+
+# MkDocs with its Material theme, and the script that lets its search work without a server.
+site_generator() {
+	local from=deploy/site to=$tools/mkdocs
+	! cmp -s $from/requirements.txt $to/requirements.txt || ! cmp -s $from/package-lock.json $to/package-lock.json || return 0
+	need_root MkDocs
+	echo "setup: installing MkDocs in $to"
+	"${sudo[@]}" /usr/bin/python3 -m venv --clear --without-pip $to
+	"${sudo[@]}" /usr/bin/python3 -m pip --python $to/bin/python install --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes -r $from/requirements.txt
+	"${sudo[@]}" cp $from/package.json $from/package-lock.json $to
+	"${sudo[@]}" npm ci --prefix $to --silent --ignore-scripts --no-audit --no-fund
+	"${sudo[@]}" cp $from/requirements.txt $to
+}
 
 docker_clients() {
 	conda_tool docker bin/docker-compose docker-cli=29.5.2 docker-compose=5.5.1

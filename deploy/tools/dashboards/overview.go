@@ -63,7 +63,7 @@ var overview = []row{
 			[]query{{`sum(` + spoiled("command") + `)`, "commands"}}},
 		{number, "Instances spoiled", "short", "skerry instance history --faults --everybody --since 24h lists them.",
 			[]query{{`sum(` + spoiled("instance") + `)`, "instances"}}},
-		{list, "Spoiled by cause", "short", "docs/reference/faults.md says what to do for each cause.",
+		{list, "Spoiled by cause", "short", "docs/guides/faults.md says what to do for each cause.",
 			[]query{{`sort_desc(sum by (cause, kind) (` + spoiled(".+") + `) > 0)`, ""}}},
 		{list, "Spoiled by runner", "short", "Instances on pilots count as their pool, and other commands on pilots as (pools).",
 			[]query{{`sort_desc(sum by (runner, kind) (` + spoiled(".+") + `) > 0)`, ""}}},

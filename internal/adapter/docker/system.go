@@ -41,7 +41,7 @@ func newHandler(all ...protocol.Routes) http.Handler {
 		if r.Method == http.MethodGet && inspection.MatchString(r.URL.Path) {
 			status = http.StatusNotFound
 		}
-		return protocol.Errorf(status, "Skerry does not support %s %.200s; docs/reference/docker.md lists what it serves", r.Method, r.URL.Path)
+		return protocol.Errorf(status, "Skerry does not support %s %.200s; docs/reference/docker-api.md lists what it serves", r.Method, r.URL.Path)
 	}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Api-Version", apiVersion)

@@ -103,7 +103,7 @@ func newRouter(cfg protocol.Config, monitor *protocol.Monitor, sealer protocol.S
 func newMux() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.Handle("/", protocol.Handler(func(_ http.ResponseWriter, r *http.Request) error {
-		return protocol.Errorf(http.StatusNotImplemented, "%.10s %.200s is not supported by Skerry; docs/reference/e2b.md lists what is", r.Method, r.URL.Path)
+		return protocol.Errorf(http.StatusNotImplemented, "%.10s %.200s is not supported by Skerry; docs/reference/e2b-api.md lists what is", r.Method, r.URL.Path)
 	}))
 	return mux
 }

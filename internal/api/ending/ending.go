@@ -16,7 +16,7 @@ const (
 	Cluster = "cluster"
 )
 
-// The causes. docs/reference/faults.md describes them.
+// The causes. docs/guides/faults.md describes them.
 const (
 	Exited      = "exited"
 	StartFailed = "start_failed"

@@ -11,5 +11,5 @@ type MismatchError struct {
 
 // Error implements error.
 func (e *MismatchError) Error() string {
-	return fmt.Sprintf("the peer belongs to cluster %.64s, but this host's data_dir to cluster %s; keep data_dir, and see docs/reference/cluster.md#another-cluster", e.Other, e.Own)
+	return fmt.Sprintf("the peer belongs to cluster %.64s, but this host's data_dir to cluster %s; keep data_dir, and see docs/operate/cluster.md#another-cluster", e.Other, e.Own)
 }

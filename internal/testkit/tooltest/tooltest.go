@@ -37,6 +37,7 @@ var Files = map[string][]string{
 	"irkernel":   {"/usr/share/jupyter/kernels/ir"},
 	"mcp1":       {Dir + "/mcp1"},
 	"micromamba": {Dir + "/micromamba"},
+	"mkdocs":     {Dir + "/mkdocs"},
 	"nginx":      {"/usr/sbin/nginx", "/usr/lib/nginx/modules/ngx_stream_module.so"},
 	"old-bwrap":  {Dir + "/bubblewrap-debian11"},
 	"packages":   {Dir + "/packages"},

@@ -106,7 +106,7 @@ func (c *Claim) Attach(ctx context.Context, cluster string, number uint32, forme
 	switch {
 	case ownCluster != "" && ownCluster != cluster && !slices.Contains(former, ownCluster):
 		return problem.New(connect.CodeFailedPrecondition, problem.InvalidArgument,
-			"keep data_dir, and connect the runner to its own cluster or restore that cluster's snapshot into this one (docs/reference/cluster.md#another-cluster)",
+			"keep data_dir, and connect the runner to its own cluster or restore that cluster's snapshot into this one (docs/operate/cluster.md#another-cluster)",
 			"this runner's data_dir belongs to cluster %s, but the coordinator to cluster %s", ownCluster, cluster)
 	case ownNumber != "" && ownNumber != offered:
 		return problem.New(connect.CodeFailedPrecondition, problem.InvalidArgument, "keep this data_dir for its files, and give the runner a new one",

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-const lostVolumeDocs = "see docs/reference/kubernetes.md#a-volume-is-lost"
+const lostVolumeDocs = "see docs/operate/kubernetes.md#a-volume-is-lost"
 
 // volume is what a pod knows of a coordinator's volume.
 type volume int

@@ -85,7 +85,7 @@ func (k Keeper) CheckCluster(ctx context.Context) error {
 	if err != nil || recorded == "" || recorded == k.ClusterID {
 		return err
 	}
-	return fmt.Errorf("%w: its volume has cluster %s, but the Secrets have %s; keep the volume, and see docs/reference/kubernetes.md#a-volume-has-another-cluster",
+	return fmt.Errorf("%w: its volume has cluster %s, but the Secrets have %s; keep the volume, and see docs/operate/kubernetes.md#a-volume-has-another-cluster",
 		ErrOtherCluster, k.ClusterID, recorded)
 }
 

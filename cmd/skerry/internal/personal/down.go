@@ -75,7 +75,7 @@ func lossOf(pilots []string) error {
 		return nil
 	}
 	return fmt.Errorf("%s ended without a handover, so workspaces have only their last copied snapshot; "+
-		"see docs/reference/slurm-pilots.md#recover-files-after-a-failed-handover", strings.Join(pilots, ", "))
+		"see docs/operate/slurm.md#recover-files-after-a-failed-handover", strings.Join(pilots, ", "))
 }
 
 func (c *Cluster) activeJobs(ctx context.Context) ([]slurm.Job, error) {

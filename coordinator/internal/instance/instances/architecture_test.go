@@ -11,7 +11,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// The model is the rule of docs/reference/emulation.md. It ignores the load, and who has the image.
+// The model is the rule of docs/operate/emulation.md. It ignores the load, and who has the image.
 func TestPlacementEmulatesOnlyWithoutANativeRunner(t *testing.T) {
 	lists := rapid.SampledFrom([][]string{{"amd64"}, {"arm64"}, {"amd64", "arm64"}, {"arm64", "amd64"}})
 	rapid.Check(t, func(t *rapid.T) {

@@ -31,7 +31,7 @@ _FULL_DISK = re.compile(r"runner's (disk|store)(?! limit)|disk space of the runn
 
 
 class SkerryError(Exception):
-    """A call that failed. Like OSError, it creates the subclass that fits: one for each owner in docs/reference/faults.md.
+    """A call that failed. Like OSError, it creates the subclass that fits: one for each owner in docs/guides/faults.md.
 
     reason never changes for one kind of failure ("WORKSPACE_BUSY"); docs/reference/errors.md lists all.
     code is Connect's ("unavailable").

@@ -89,7 +89,7 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) error {
 	case part == "builds":
 		return named(s.listBuilds)(w, r)
 	}
-	return protocol.Unsupported(fmt.Sprintf("GET %.200s", r.URL.Path), "docs/reference/e2b.md lists what is")
+	return protocol.Unsupported(fmt.Sprintf("GET %.200s", r.URL.Path), "docs/reference/e2b-api.md lists what is")
 }
 
 // Resolve returns the caller's template of that name, or nil.
