@@ -22,6 +22,8 @@ HOME = Path("README.md")
 CHINESE = Path("README.zh-CN.md")
 PARTS = [Path("docs", name, "README.md") for name in ("start", "guides", "operate", "reference", "develop")]
 IMAGES = {".png", ".svg"}
+# A search prefers the pages of tasks and of errors to the long generated lists.
+SEARCH_BOOST = {"docs/start": 2, "docs/guides": 2, "docs/operate": 2, "docs/reference/errors.md": 3}
 
 CODE_OR_LINK = re.compile(r"^ *```.*?^ *```|\]\((?P<path>[\w./-]+)(?P<anchor>#[^)]*)?\)", re.MULTILINE | re.DOTALL)
 INDEX_ENTRY = re.compile(r"(?:-|\d+\.) \[(?P<title>[^\]]+)\]\((?P<path>[\w./-]+)\)")
@@ -75,7 +77,7 @@ def navigation() -> list[object]:
             pages = [{name: str(page)} for name, page in section.pages.items()]
             entries += [{section.title: pages}] if section.title else pages
         tabs.append({title(index): entries})
-    return [*tabs, {"中文": str(CHINESE)}]
+    return [*tabs, {"中文 (Chinese)": str(CHINESE)}]
 
 
 def llms_txt() -> str:
@@ -130,8 +132,8 @@ def copy_manual(stage: Path) -> set[Path]:
 def for_mkdocs(page: Path, text: str) -> str:
     # In a table, GitHub needs a backslash before a bar in code. MkDocs would show that backslash.
     lines = [re.sub(r"`[^`]*`", lambda code: code[0].replace(r"\|", "|"), line) if line.startswith("|") else line for line in text.splitlines()]
-    is_task = page.parts[:2] in {("docs", "start"), ("docs", "guides"), ("docs", "operate")}
-    return f"---\nsearch: {{boost: {2 if is_task else 1}}}\n---\n" + "\n".join(lines) + "\n"
+    boost = SEARCH_BOOST.get(str(page)) or SEARCH_BOOST.get(str(page.parent), 1)
+    return f"---\nsearch: {{boost: {boost}}}\n---\n" + "\n".join(lines) + "\n"
 
 
 def build(tools: Path, output: Path, work: Path) -> None:
@@ -140,6 +142,7 @@ def build(tools: Path, output: Path, work: Path) -> None:
     for page, text in markdown.items():
         write(stage / page, for_mkdocs(page, text).encode())
     shutil.copy(HERE / "site.css", stage)
+    shutil.copy(HERE / "search.js", stage)
     shim = tools / "node_modules/iframe-worker"
     shutil.copy(shim / "shim/index.js", stage / "iframe-worker.js")
     shutil.copy(shim / "LICENSE", stage / "iframe-worker.LICENSE.txt")

@@ -16,6 +16,7 @@ theme:
     - {media: "(prefers-color-scheme: light)", scheme: default, primary: blue grey, accent: blue}
     - {media: "(prefers-color-scheme: dark)", scheme: slate, primary: blue grey, accent: blue}
 extra_css: [site.css]
+extra_javascript: [search.js]
 extra:
   generator: false
   # Search needs this script when the site is opened as files. Without a copy, the theme would load it from another host.
@@ -24,7 +25,8 @@ plugins:
   - search:
       # Keys and flags are split into words, so that min_free finds store.min_free. Each Chinese character is a word.
       separator: '[\s\-,:;!=\[\]()"`/|，。：；、（）]+|\.(?!\d)|(?=[\u4e00-\u9fff])'
-      pipeline: [stemmer, stopWordFilter]
+      # By default, one word of a title outweighs all words of a pasted error message.
+      fields: {title: {boost: 4}}
   - offline
 markdown_extensions:
   - tables

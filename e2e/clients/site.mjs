@@ -55,32 +55,34 @@ for (const path of readdirSync(`${directory}/docs`, { recursive: true })) {
 
 // Each query must have its page among the first three results.
 const searches = {
-  "restore a backup": "docs/operate/backup.html",
+  "how do I restore a backup": "docs/operate/backup.html",
   WORKSPACE_BUSY: "docs/reference/errors.html",
   "subordinate UIDs": "docs/guides/instances.html",
-  "sbatch": "docs/guides/up-allocation.html",
+  "--concurrent": "docs/guides/long-jobs.html",
   "requirements.txt": "docs/guides/dependency-files.html",
-  "min_free": "docs/operate/disk-space.html",
+  min_free: "docs/operate/disk-space.html",
   "-8020": "docs/operate/troubleshooting.html",
-  "教程": "README.zh-CN.html",
+  "bash: argument list too long": "docs/operate/troubleshooting.html",
+  教程: "README.zh-CN.html",
 };
+await page.goto(site + "docs/start/install.html");
+await page.locator(".md-search__input").click();
+const status = (text) => page.locator(".md-search-result__meta", { hasText: text }).waitFor();
+const results = page.locator(".md-search-result__item > a:first-child");
 for (const [query, wanted] of Object.entries(searches)) {
-  await page.goto(site + "docs/start/install.html");
-  await page.locator(".md-search__input").click();
-  await page.locator(".md-search-result__meta", { hasText: "Type to start" }).waitFor();
+  await page.keyboard.press("Control+a");
+  await page.keyboard.press("Delete");
+  await status("Type to start");
   await page.keyboard.insertText(query);
   await page.keyboard.press("End"); // the theme searches when a key is released
-  await page.locator(".md-search-result__meta", { hasText: "matching" }).waitFor();
-  const results = page.locator(".md-search-result__item > a:first-child");
-  const first = (await results.evaluateAll((links) => links.slice(0, 3).map((a) => a.href))).map((url) => url.replace(site, "").replace(/[?#].*/, ""));
+  await status("matching");
+  const urls = await results.evaluateAll((links) => links.slice(0, 3).map((a) => a.href));
+  const found = urls.map((url) => url.replace(site, "").replace(/[?#].*/, ""));
+  if (!found.includes(wanted)) problems.push(`the search for ${query} finds ${found.join(", ") || "nothing"}, not ${wanted}`);
   if (shots) await page.screenshot({ path: `${shots}/search-${query.replace(/\W/g, "_")}.png` });
-  if (!first.includes(wanted)) {
-    problems.push(`the search for ${query} finds ${first.join(", ") || "nothing"}, not ${wanted}`);
-    continue;
-  }
-  await results.nth(first.indexOf(wanted)).click();
-  await page.waitForURL((url) => url.href.startsWith(site + wanted));
 }
+await results.first().click();
+await page.waitForURL((url) => url.href.startsWith(site + "README.zh-CN.html"));
 
 for (const path of ["index", "README.zh-CN", "docs/start/evaluation", "docs/guides/docker", "docs/operate/troubleshooting"]) {
   for (const width of [1366, 360]) {

@@ -44,7 +44,7 @@ func quotaSet(a *app) *cobra.Command {
 	flags := c.Flags()
 	period := flags.String("period", "", "when the hours start again: day, week or month, in UTC (default month)")
 	cpu, memory := flags.Float64("cpu-hours", 0, "CPU hours per period"), flags.Float64("memory-gib-hours", 0, "GiB hours of memory per period")
-	devices, storage := flags.Float64("device-hours", 0, "device hours per period"), flags.Uint64("storage", 0, "bytes of workspaces, artifacts and instances, such as 500GiB")
+	devices, storage := flags.Float64("device-hours", 0, "device hours per period"), flags.Uint64("storage", 0, "bytes of workspaces, artifacts, images, named volumes and instances, such as 500GiB")
 	instances := flags.Uint32("instances", 0, "instances that are starting, running or paused")
 	choices(c, "period", "day", "week", "month")
 	return quotaChange(a, c, func(req *skerryv1.SetQuotaRequest, _ []string) {
