@@ -43,10 +43,8 @@
 //   - In an install step, the configured package sources may have private addresses, because most clusters
 //     have an internal mirror. Link-local, metadata and explicitly denied addresses stay unreachable.
 //
-// A denied request gets status 403, and the header Skerry-Egress with the decision, reason, policy and
-// target. A limit of the execution gives 429, a limit of the runner 503, and a failure to reach the server
-// 502 or 504. The log has up to 20 allowed and 20 other requests for each execution and second. Further
-// ones are only counted.
+// A denied request gets the header Skerry-Egress with the decision, reason, policy and target. The log has
+// up to 20 allowed and 20 other requests for each execution and second. Further ones are only counted.
 //
 // The gateway has no SOCKS, because a small protocol is harder to misparse. It cannot carry the connections
 // between the ranks of a multi-node job, so those need a host policy, which bypasses the gateway.

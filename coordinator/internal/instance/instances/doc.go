@@ -43,7 +43,7 @@
 // the image unless they are much busier than the rest, then those with the fewest instances, and
 // then those with the most free memory. need.prefer has the whole order.
 //
-// Pilots are instead filled up to one instance
-// per CPU, so that the others can become idle and end. Beyond that, the pilot with the fewest
-// instances per CPU is next. A pilot with much less time left than the others comes after them.
+// Pilots are instead filled up to one instance per CPU, so that the others can become idle and end.
+// Beyond that, the pilot with the fewest instances per CPU is next. A pilot with much less time left
+// than the others comes after them.
 package instances
