@@ -60,7 +60,9 @@ type lane struct {
 type episode struct {
 	Name, Wrong, Error string
 	Ended              int64
-	round              *round
+	// Code is the exit code that the episode's script was given.
+	Code  int
+	round *round
 }
 
 // round has one fault, which began at a time and concerned one runner.
@@ -216,13 +218,18 @@ func (c *campaign) checkEpisode(e episode, mark *skerryv1.InstanceRecord) {
 	case mark == nil && e.Wrong+e.Error != "":
 		c.t.Errorf("%s: %s has no mark: %s", r.name, e.Name, e.Wrong+e.Error)
 	case mark == nil:
-	case mark.Runner != r.victim || !slices.Contains(r.marks, mark.Fault.Cause) || e.Ended < r.began.UnixNano():
+	case !e.wasHitByItsRound(mark) && !e.failedAfterWaitingForItsImage(mark):
 		c.t.Errorf("%s %s does not explain the mark of %s on %s: %v %s", r.name, r.victim, e.Name, mark.Runner, mark.Fault, e.Error)
 	case e.Wrong != "":
 		c.t.Errorf("%s: %s got a result instead of an error: %s, %v", r.name, e.Name, e.Wrong, mark.Fault)
 	case e.Error == "":
 		c.t.Logf("%s: %s was hit after its result: %v", r.name, e.Name, mark.Fault)
 	}
+}
+
+func (e episode) wasHitByItsRound(mark *skerryv1.InstanceRecord) bool {
+	r := e.round
+	return mark.Runner == r.victim && slices.Contains(r.marks, mark.Fault.Cause) && e.Ended >= r.began.UnixNano()
 }
 
 func (c *campaign) checkLeaks() {

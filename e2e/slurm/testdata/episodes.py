@@ -68,7 +68,7 @@ def episode(line):
     number, image = line.split()
     name, code = f"{sys.argv[2]}-{number}", int(number) % 3
     run = in_sandbox if sys.argv[1] == "e2b" else (by_exec, by_main_process)[int(number) % 2]
-    result = {"Name": name}
+    result = {"Name": name, "Code": code}
     try:
         got = run(name, image, code)
         if got != (code, "reward=1\n", "ran\n" + name):
