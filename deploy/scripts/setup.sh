@@ -255,15 +255,7 @@ if [ "${#all[@]}" -gt 0 ]; then
 fi
 
 # ruff, mypy and the libraries that the checked code imports, at locked versions.
-linters() {
-	local lock=e2e/clients/requirements.txt to=$tools/lint
-	! cmp -s $lock $to/requirements.txt || return 0
-	need_root ruff and mypy
-	echo "setup: installing ruff and mypy in $to"
-	"${sudo[@]}" /usr/bin/python3 -m venv --clear --without-pip $to
-	"${sudo[@]}" /usr/bin/python3 -m pip --python $to/bin/python install --quiet --no-input --disable-pip-version-check --no-compile --only-binary :all: --require-hashes -r $lock
-	"${sudo[@]}" cp $lock $to
-}
+linters() { venv lint e2e/clients/requirements.txt --no-compile; }
 
 conda_tool() { # directory, what it has when it is there, packages
 	[ ! -e "$tools/$1/$2" ] || return 0
@@ -423,18 +415,24 @@ python312_venv() {
 	"${sudo[@]}" cp "$lock" "$to"
 }
 
+# node_packages NAME DIRECTORY installs the directory's package-lock.json. A second copy of the lock marks a complete installation.
+node_packages() {
+	local to=$tools/$1 lock=$2/package-lock.json
+	! cmp -s "$lock" "$to/node_modules/installed.json" || return 0
+	need_root "$lock"
+	echo "setup: installing $lock in $to"
+	"${sudo[@]}" mkdir -p "$to"
+	"${sudo[@]}" cp "$2/package.json" "$lock" "$to"
+	"${sudo[@]}" npm ci --prefix "$to" --silent --ignore-scripts --no-audit --no-fund
+	"${sudo[@]}" cp "$lock" "$to/node_modules/installed.json"
+}
+
 # cwltool, testcontainers, OpenHands and the devcontainer CLI, which needs a newer Node than Debian 12 has.
 docker_tools() {
-	local from=e2e/docker/testdata/tools to=$tools/devcontainer
+	local from=e2e/docker/testdata/tools
 	python312_venv docker-tools $from/requirements.txt
 	conda_tool node bin/node nodejs=22
-	[ ! -e $to/node_modules/.bin/devcontainer ] || ! cmp -s $from/package-lock.json $to/package-lock.json || return 0
-	need_root the devcontainer CLI
-	echo "setup: installing the devcontainer CLI in $to"
-	"${sudo[@]}" rm -rf $to
-	"${sudo[@]}" mkdir $to
-	"${sudo[@]}" cp $from/package.json $from/package-lock.json $to
-	"${sudo[@]}" npm ci --prefix $to --silent --ignore-scripts --no-audit --no-fund
+	node_packages devcontainer $from
 }
 
 # Harbor, Inspect, SWE-bench, mini-swe-agent and SWE-ReX.
@@ -477,14 +475,14 @@ clients() {
 		"${sudo[@]}" cp $from/requirements.txt "$to"
 }
 
-# venv NAME installs the lock e2e/clients/NAME into an environment of its own.
+# venv NAME [LOCK [PIP FLAG...]] installs a lock into an environment of its own. The default lock is in e2e/clients/NAME.
 venv() {
-	local lock=e2e/clients/$1/requirements.txt to=$tools/$1
+	local lock=${2:-e2e/clients/$1/requirements.txt} to=$tools/$1
 	! cmp -s "$lock" "$to/requirements.txt" || return 0
-	need_root the client "$1"
-	echo "setup: installing the client $1 in $to"
+	need_root "$lock"
+	echo "setup: installing $lock in $to"
 	"${sudo[@]}" /usr/bin/python3 -m venv --clear --without-pip "$to" &&
-		"${sudo[@]}" /usr/bin/python3 -m pip --python "$to/bin/python" install --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes -r "$lock" &&
+		"${sudo[@]}" /usr/bin/python3 -m pip --python "$to/bin/python" install --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes "${@:3}" -r "$lock" &&
 		"${sudo[@]}" cp "$lock" "$to"
 }
 mcp1_sdk() { venv mcp1; }
@@ -492,15 +490,8 @@ e2b_sdk() { venv e2b; }
 
 # MkDocs with its Material theme, and the script that lets its search work without a server.
 site_generator() {
-	local from=deploy/site to=$tools/mkdocs
-	! cmp -s $from/requirements.txt $to/requirements.txt || ! cmp -s $from/package-lock.json $to/package-lock.json || return 0
-	need_root MkDocs
-	echo "setup: installing MkDocs in $to"
-	"${sudo[@]}" /usr/bin/python3 -m venv --clear --without-pip $to
-	"${sudo[@]}" /usr/bin/python3 -m pip --python $to/bin/python install --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes -r $from/requirements.txt
-	"${sudo[@]}" cp $from/package.json $from/package-lock.json $to
-	"${sudo[@]}" npm ci --prefix $to --silent --ignore-scripts --no-audit --no-fund
-	"${sudo[@]}" cp $from/requirements.txt $to
+	venv mkdocs deploy/site/requirements.txt
+	node_packages mkdocs deploy/site
 }
 
 docker_clients() {
