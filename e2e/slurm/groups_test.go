@@ -53,6 +53,21 @@ func TestSlurmFaultEndReachesEveryNode(t *testing.T) {
 	}
 }
 
+// Unlike a batch script, a step gets SIGTERM when the grace time starts.
+func TestSlurmFaultGraceTimeReachesEveryNode(t *testing.T) {
+	t.Parallel()
+	s, first, second, executions := busyGroup(t, "", "handover: 6m")
+	s.root("scontrol update partition=main GraceTime=60")
+	s.root("sbatch --partition=urgent --nodes=2 --cpus-per-task=4 --output=/dev/null --wrap=true")
+	s.ended(first.Name, "PREEMPTED")
+	s.ended(second.Name, "PREEMPTED")
+	s.empty()
+	for agent, id := range executions {
+		s.run(agent + " exec status " + id + " | grep 'allocation ended (PREEMPTED)'")
+		s.want(agent+" file cat file", "partial")
+	}
+}
+
 func TestSlurmFaultExclusiveNodes(t *testing.T) {
 	t.Parallel()
 	s, _, _, _ := busyGroup(t, "", "memory: 2G, sbatch_options: [--exclusive]")

@@ -3,6 +3,7 @@ package slurm
 import (
 	"bytes"
 
+	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/internal/format/batch"
 )
 
@@ -15,7 +16,9 @@ func (j Job) EndReason() string {
 // JobLogVariable gives the pilots of a job with several nodes the path of its standard error.
 const JobLogVariable = "SKERRY_JOB_LOG"
 
-// KillReason returns why a job got SIGTERM, given the end of its standard error.
+var cancelledLine = lazyre.New(`\*\*\* .* CANCELLED AT .* \*\*\*`)
+
+// KillReason returns why a job got SIGTERM, given the end of its standard error, or "" if that has no cause.
 // slurmstepd writes the cause there first, while squeue shows only COMPLETING.
 func KillReason(stderr []byte) string {
 	for cause, reason := range map[string]string{"PREEMPTION": batch.Preempted, "TIME LIMIT": batch.TimeLimit, "NODE FAILURE": batch.NodeFailure, "JOB REQUEUE": batch.Requeued} {
@@ -23,5 +26,8 @@ func KillReason(stderr []byte) string {
 			return reason
 		}
 	}
-	return batch.Cancelled
+	if cancelledLine.MatchString(string(stderr)) {
+		return batch.Cancelled
+	}
+	return ""
 }

@@ -1,7 +1,6 @@
 package slurmjob
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -115,7 +114,12 @@ func (w *watcher) refresh(ctx context.Context, d *runnerd.Daemon, warning bool) 
 		return true
 	case w.isTerminated():
 		w.killed = true
-		d.SetAllocation(runnerd.Allocation{Expires: time.Now().Add(min(killWait, w.handover)), Reason: w.killReason(ctx), Message: "Slurm ended the job"})
+		end := runnerd.Allocation{Expires: time.Now().Add(min(killWait, w.handover)), Message: "Slurm ended the job"}
+		end.Reason = killReason(ctx, w.term)
+		if end.Reason == "" {
+			end.Reason, end.Message = batch.Cancelled, "the pilot got SIGTERM, and the job's log does not say why"
+		}
+		d.SetAllocation(end)
 		return true
 	case err != nil && warning:
 		d.SetAllocation(w.warned(time.Now()))
@@ -133,19 +137,6 @@ func (w *watcher) refresh(ctx context.Context, d *runnerd.Daemon, warning bool) 
 	return err == nil
 }
 
-// killReason returns why the job got SIGTERM. Slurm logs that only on the job's first node,
-// and a shared file system can show it late, so the other pilots ask squeue too.
-func (w *watcher) killReason(ctx context.Context) string {
-	if task, _ := strconv.Atoi(os.Getenv("SLURM_PROCID")); task > 0 {
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		if term, err := client().Term(ctx, w.job); err == nil && term.Preempted {
-			return batch.Preempted
-		}
-	}
-	return slurm.KillReason(logTail(cmp.Or(os.Getenv(slurm.JobLogVariable), "/proc/self/fd/2")))
-}
-
 // ask gives up at SIGTERM, which leaves no time to wait.
 func (w *watcher) ask(ctx context.Context) (slurm.Term, error) {
 	if w.isTerminated() {
@@ -160,8 +151,10 @@ func (w *watcher) ask(ctx context.Context) (slurm.Term, error) {
 		case <-ctx.Done():
 		}
 	}()
-	return client().Term(ctx, w.job)
+	return w.term(ctx)
 }
+
+func (w *watcher) term(ctx context.Context) (slurm.Term, error) { return client().Term(ctx, w.job) }
 
 func (w *watcher) isTerminated() bool {
 	select {
@@ -179,20 +172,4 @@ func (w *watcher) warned(now time.Time) runnerd.Allocation {
 		a.Expires = end
 	}
 	return a
-}
-
-// logTail returns the end of the job's output, if that is a file.
-func logTail(path string) []byte {
-	info, err := os.Stat(path)
-	if err != nil || !info.Mode().IsRegular() {
-		return nil
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
-	tail := make([]byte, 8<<10)
-	n, _ := f.ReadAt(tail, max(0, info.Size()-int64(len(tail))))
-	return tail[:n]
 }
