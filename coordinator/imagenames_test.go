@@ -266,6 +266,18 @@ func TestANameNeverFallsBackOnAnOlderImage(t *testing.T) {
 	})
 }
 
+func TestI11ACopyLeavesANameOnItsCurrentImage(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := newNameSite(startSite(t, 1), "b")
+		s.add(s.newHost("ahead", time.Hour))
+		s.load("ahead", "", imageID(1), taskName, modelNames[0])
+		s.load("b", taskName, imageID(2))
+		s.wantRun("b", modelNames[0], imageID(1))
+		s.hosts["b"].names.evict()
+		s.wantRun("b", taskName, imageID(2))
+	})
+}
+
 func TestAnUploadReportsTheNamesThatItDidNotGive(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := newNameSite(startSite(t, 1), "a", "b")

@@ -196,11 +196,16 @@ func (x *Names) lastReport() uint64 {
 }
 
 // keeps reports whether a runner's list has an agent's image under any name.
-func (x *Names) keeps(runner, agent, id string) bool {
+func (x *Names) keeps(runner, agent, id string) bool { return len(x.keptAs(runner, agent, id)) > 0 }
+
+// keptAs returns the names that an agent's image has in a runner's list.
+func (x *Names) keptAs(runner, agent, id string) []ownedName {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	list := x.of(runner)
-	return list != nil && len(list.byImage[ownedName{agent, id}]) > 0
+	if list := x.of(runner); list != nil {
+		return slices.Clone(list.byImage[ownedName{agent, id}])
+	}
+	return nil
 }
 
 // namesOfImage returns the normalized names that an agent's image has in the state or on any runner.

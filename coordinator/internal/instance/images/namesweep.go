@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/base/task"
+	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
@@ -56,6 +57,24 @@ func (n *Namer) sweep(ctx context.Context, calls *task.Pool) error {
 		}
 	}
 	return nil
+}
+
+// RepairAfterCopy restores the names that a copied image has taken from the receiver's images. A copy brings all
+// the names that it had on its source, and an outdated one wins if the source's clock is ahead. The sweep repairs what is left.
+func (n *Namer) RepairAfterCopy(ctx context.Context, to routing.Target, id string) {
+	index, agent, runner := n.Finder.Index, to.Workspace.GetAgent(), to.Link.Name
+	for _, key := range index.Names.keptAs(runner, agent, id) {
+		meant := index.resolve(key.agent, key.name).GetImageId()
+		if meant == "" || meant == id || n.isGiving(agent, runner) {
+			continue
+		}
+		if holds := in(index.Locate(agent, meant, Responses{}, runner).Holders); !holds(runner) {
+			continue
+		}
+		if err := n.align(ctx, to, key); err != nil {
+			n.Logger.InfoContext(ctx, "image name not restored after a copy", "runner", runner, "image", meant, "error", err)
+		}
+	}
 }
 
 // toRepair returns the runners that still have a deleted name, or one that has the image of a name that no runner keeps.

@@ -137,6 +137,7 @@ func (r *Replicas) CopyTo(ctx context.Context, n *skerryv1.ImageName, from, runn
 	if _, err := r.Copier.copy(ctx, from, to, n.GetAgent(), n.GetImageId(), ""); err != nil {
 		return err
 	}
+	r.Namer.RepairAfterCopy(ctx, to, n.GetImageId())
 	r.Forget(n.GetAgent())
 	return r.Namer.Align(ctx, to, n.GetName(), "") // the runner may have had the name on an image with a later time
 }

@@ -117,6 +117,7 @@ func (l *Locator) bring(ctx context.Context, to routing.Target, image, ref, arch
 	}
 	changed, err := l.Supplier.Ensure(ctx, to, ref, at.For(images.Wanted(to, architecture)))
 	if changed {
+		l.Namer.RepairAfterCopy(ctx, to, ref)
 		l.Forget(agent)
 	}
 	return err

@@ -67,7 +67,7 @@ func (j *job) borrow(ctx context.Context, l *borrowed, req *skerryv1.BorrowImage
 		return err
 	}
 	j.store.holds.add(j.holder, img.id)
-	if img, err = j.store.catalog.add(ctx, img); err != nil || img.Loan == nil {
+	if img, err = j.store.catalog.addCopy(ctx, img); err != nil || img.Loan == nil {
 		return err
 	}
 	j.store.Borrower.mounts.forgetOutcome(img.id)

@@ -118,7 +118,7 @@ func (s *Store) Adopt(ctx context.Context, agent, id string, tree cas.Digest) (*
 			err = Variant{Store: s}.checkRuns(img)
 		}
 		if err == nil {
-			img, err = s.catalog.add(ctx, img)
+			img, err = s.catalog.addCopy(ctx, img)
 		}
 		return err
 	})
@@ -126,6 +126,19 @@ func (s *Store) Adopt(ctx context.Context, agent, id string, tree cas.Digest) (*
 		return nil, explain(fieldImage, err)
 	}
 	return img.message(), nil
+}
+
+// addCopy is add for an image from another runner. Its names can be outdated and still win, because that runner's
+// clock is ahead. An image that may lose a name therefore counts as used, so that it stays until the leader restores the name.
+func (c *catalog) addCopy(ctx context.Context, img *image) (*image, error) {
+	c.mu.Lock()
+	for text := range img.Names {
+		if other := c.names[img.nameKey(text)]; other != nil && !other.evictable() {
+			other.expect()
+		}
+	}
+	c.mu.Unlock()
+	return c.add(ctx, img)
 }
 
 // withWinningNames dates names that are given now after those that they replace, which can come from a runner with a faster clock.

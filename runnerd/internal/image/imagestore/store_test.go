@@ -200,6 +200,27 @@ func TestANameThatIsGivenNowWinsOverOneFromAFastClock(t *testing.T) {
 	}
 }
 
+func TestI11AnImageOutlivesTheLossOfItsNameToACopy(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	outdated := f.catalog.owned("ann", ref{id: f.upload("ann", "app", small(t, "1")).Id}).edited()
+	current := f.catalog.owned("ann", ref{id: f.upload("ann", "app", small(t, "2")).Id})
+	current.used.Store(time.Now().Add(-time.Hour).UnixNano())
+	for text, n := range outdated.Names {
+		n.Given = n.Given.Add(time.Hour)
+		outdated.Names[text] = n
+	}
+	must(t, outdated.save(t.Context(), f.cas))
+	_, err := f.Adopt(t.Context(), "ann", outdated.id, outdated.tree)
+	must(t, err)
+
+	f.low = true
+	must(t, f.evict(t.Context(), time.Now()))
+	must(t, f.Check("ann", current.id, "image"))
+	must(t, f.evict(t.Context(), time.Now().Add(2*grace)))
+	f.wantProblem(f.Check("ann", current.id, "image"), problem.NotFound, "no image")
+}
+
 func TestDeletedImageServesItsInstanceAfterARestart(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
