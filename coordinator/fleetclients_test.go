@@ -20,15 +20,23 @@ const fleetURL = "https://fleet.invalid"
 
 // Do sends a request to the node that has run longest, as a load balancer might. It does not retry.
 func (f *fleet) Do(req *http.Request) (*http.Response, error) {
-	f.mu.Lock()
-	serving := slices.Clone(f.serving)
-	f.mu.Unlock()
-	if len(serving) == 0 {
+	address := f.clientsAddress()
+	if address == "" {
 		return nil, errors.New("no coordinator runs")
 	}
 	req = req.Clone(req.Context())
-	req.URL.Host, req.Host = serving[0], serving[0]
+	req.URL.Host, req.Host = address, address
 	return f.shared.Do(req)
+}
+
+// clientsAddress returns the address that Do calls, or "".
+func (f *fleet) clientsAddress() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.serving) == 0 {
+		return ""
+	}
+	return f.serving[0]
 }
 
 func (f *fleet) setServing(address string, serves bool) {

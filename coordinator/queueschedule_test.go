@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -20,7 +21,7 @@ type queued struct {
 }
 
 // queuedStart belongs to its goroutine until the check. refused is when it was first told to wait.
-type queuedStart struct{ asked, refused time.Time }
+type queuedStart struct{ asked, refused, lastCall time.Time }
 
 func newQueued(s *schedule) workload {
 	return &queued{schedule: s, host: s.add(newHost("line", 1)), agent: s.asker("eve"), all: map[string]*queuedStart{}}
@@ -38,6 +39,7 @@ func (w *queued) request(random *rand.Rand) func(context.Context) {
 			}
 		}
 		err := w.agent.queue.Do(instanceio.WithPatience(ctx, patience), waiting, func() error {
+			own.lastCall = time.Now()
 			res, err := w.agent.StartInstance(ctx, connect.NewRequest(req))
 			if err == nil {
 				id = res.Msg.GetInstance().GetId()
@@ -61,7 +63,7 @@ func (w *queued) check() {
 			continue
 		}
 		for _, other := range earlier {
-			if w.all[other].asked.After(own.refused) {
+			if w.all[other].asked.After(own.refused) && !w.mayHaveTakenAMissedOffer(w.all[other]) {
 				w.t.Errorf("order: %s began before %s, which had waited since %s", other, key, own.refused.UTC().Format("04:05.000"))
 			}
 		}
@@ -70,4 +72,13 @@ func (w *queued) check() {
 	if w.logf("%d of %d starts began after a wait", len(earlier), len(w.all)); len(earlier) < 2 {
 		w.t.Error("the schedule has checked no order")
 	}
+}
+
+// mayHaveTakenAMissedOffer reports whether a start began just as its client regained the leader. While the
+// client was unreachable, the leader may have passed an older start's unused offer on to this one.
+func (w *queued) mayHaveTakenAMissedOffer(s *queuedStart) bool {
+	return slices.ContainsFunc(w.reconnections, func(at time.Time) bool {
+		delay := s.lastCall.Sub(at)
+		return delay >= 0 && delay < time.Second
+	})
 }

@@ -78,6 +78,8 @@ type schedule struct {
 	pilots, killed []*host
 	// leading is the leader at the start of the round.
 	leading *node
+	// reconnections are the times at which the clients regained a leader that had kept running without them.
+	reconnections []time.Time
 }
 
 // newSchedule has one coordinator for every third seed, and three otherwise.
@@ -199,7 +201,13 @@ func muteMember(s *schedule, choice int) func() {
 	name := s.order[choice%len(s.order)]
 	s.logf("nobody hears %s", name)
 	s.cutWay(name, "*")
-	return func() { s.rejoin(name) }
+	isolatesClients := s.node(name) != s.leading && s.node(name).cfg.Listen == s.clientsAddress()
+	return func() {
+		s.rejoin(name)
+		if isolatesClients {
+			s.reconnections = append(s.reconnections, time.Now())
+		}
+	}
 }
 
 // crashRunner restarts it with its data, as I2 promises.

@@ -11,6 +11,7 @@
 //
 //  1. Projects, their families and a family's agents take turns, by package schedule. A start uses a turn if it succeeds or misses its offer.
 //  2. An agent's starts go oldest first. One that continues begun work precedes them, and none passes it.
+//     An offer that is unused for offerLife goes to the next ticket, even if that has the same unreachable client.
 //  3. A refusal holds for the agent's starts of that size, so smaller ones pass. A lack of places holds for
 //     all, except begun work, which the runner may lend a place.
 //  4. A start that later ones have kept out maxPassed times reserves that runner. Only begun work passes it
