@@ -65,9 +65,11 @@ func TestAMountThatIsLeftBehindFails(t *testing.T) {
 //skerry:test slow
 func TestAnUndeclaredToolFailsWhereItIsInstalled(t *testing.T) {
 	o := isolatedOptions(t)
-	bin := t.TempDir()
-	check(t, os.WriteFile(filepath.Join(bin, "tcsh"), []byte("#!/bin/sh\n"), 0o755))
-	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+	for range 2 { // the second copy must not take the place of the hidden one
+		bin := t.TempDir()
+		check(t, os.WriteFile(filepath.Join(bin, "tcsh"), []byte("#!/bin/sh\n"), 0o755))
+		t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+	}
 	all := enterModule(t, map[string]string{"x/x_test.go": leaking})
 	if summary, passed := runTests(t, o, all, "Declared"); !passed {
 		t.Error(summary)

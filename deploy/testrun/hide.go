@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 
@@ -24,7 +25,7 @@ func hideTools(declared []string) error {
 			case isDeclared && inDir:
 				kept = append(kept, tooltest.Find(entry)...)
 			case !isDeclared && !inDir:
-				hidden = append(hidden, tooltest.Find(entry)...)
+				hidden = append(hidden, findAll(entry)...)
 			}
 		}
 	}
@@ -37,6 +38,19 @@ func hideTools(declared []string) error {
 		}
 	}
 	return nil
+}
+
+// findAll is tooltest.Find, but returns a program from every directory of PATH that has it.
+func findAll(entry string) (paths []string) {
+	if filepath.IsAbs(entry) {
+		return tooltest.Find(entry)
+	}
+	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+		if path, err := exec.LookPath(filepath.Join(dir, entry)); err == nil {
+			paths = append(paths, path)
+		}
+	}
+	return paths
 }
 
 // keepOnly replaces a directory with one that has only some of its subdirectories.
