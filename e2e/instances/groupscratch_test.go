@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -52,17 +53,22 @@ func TestI10ScratchCountsOnceAndStopsItsWriters(t *testing.T) {
 	devtest.Succeed(t, rpc.NewUsageServiceClient(admin.HTTP()).SetQuota, &skerryv1.SetQuotaRequest{Quota: &skerryv1.Quota{Agent: "ann", StorageBytes: proto.Uint64(1 << 30)}})
 	awaitUse := func(mib uint64) {
 		t.Helper()
-		d.Eventually(fmt.Sprint("the quota counts ", mib, " MiB besides the image"), func() bool {
+		waittest.For(t, fmt.Sprint("the quota counts ", mib, " MiB besides the image"), func() error {
 			used := devtest.Succeed(t, rpc.NewUsageServiceClient(admin.HTTP()).ListQuotas, &skerryv1.ListQuotasRequest{}).Quotas[0].Used.StorageBytes >> 20
-			return used >= mib && used < mib+20
+			if used < mib || used >= mib+20 {
+				return fmt.Errorf("it counts %d MiB", used)
+			}
+			return nil
 		})
 	}
 	image := ann.Load("box", imagetest.Busybox(t))
 	member := func(scratch ...string) devtest.Machine {
-		return ann.Start(&skerryv1.InstanceSpec{Image: image, Group: "g", Disk: "10M", Scratch: scratch})
+		return ann.Start(&skerryv1.InstanceSpec{Image: image, Group: "g", Disk: "30.25M", Scratch: scratch})
 	}
 	writer, reader, last := member("v:/v"), member("v:/v:ro"), member()
-	ann.Client().Start(t, "fallocate -l 30M /v/big", writer.Options())
+	// The runner can stop the writer anywhere between the limit and the file's end at 30.75 MiB.
+	// The test avoids fallocate, because tmpfs undoes an allocation that a signal interrupts.
+	ann.Client().Start(t, "dd if=/dev/zero of=/v/big bs=256k count=123", writer.Options())
 	writer.AwaitState(skerryv1.InstanceStopped, "over its disk limit")
 	reader.Prints("ls /v", "big\n")
 	awaitUse(30)

@@ -23,10 +23,13 @@ func TestBurstBeyondTheDiskLimitCostsOnlyItsNewFiles(t *testing.T) {
 	d.Eventually("the bystander writes", func() bool { return ann.Log(t, bystander.Id, "") != "" })
 	bob.Sh(t, "head -c 3M /dev/urandom >old; head -c 3M /dev/urandom >renamed")
 	d.Prints(token, `190.0 MiB`, "workspace", "storage")
+	// One process makes all the files. With a process for each, a busy host is so slow that the runner stops them below the limit.
+	const manyFiles = `python3 -c 'import os
+for i in range(26): os.posix_fallocate(os.open(f"big{i}", os.O_CREAT | os.O_WRONLY, 0o644), 0, 10 << 20)'`
 	for _, burst := range []string{
 		"fallocate -l 260M big",
 		"mkdir dir; fallocate -l 260M dir/big; sleep 3600",
-		"touch old; mv renamed moved; for i in $(seq 26); do fallocate -l 10M big$i; done",
+		"touch old; mv renamed moved; " + manyFiles,
 	} {
 		e := bob.Wait(t, bob.Start(t, "echo kept >log; "+burst, nil).Id)
 		if v := e.Verdict; v.Cause != ending.Disk || v.Limit != "disk_limit" || !strings.Contains(v.Detail, "big") {

@@ -18,7 +18,8 @@ func TestWorkspaceQuota(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t, "SKERRY_RUNNERD_LIMITS_WORKSPACE_BYTES=1MiB")
 	c := d.Admin()
-	e := c.Sh(t, "head -c 2000000 /dev/zero > big; exit 0")
+	// The command ignores SIGTERM, so that it finishes the file even if the runner notices it sooner.
+	e := c.Sh(t, "trap '' TERM; head -c 2000000 /dev/zero > big; exit 0")
 	if e.State != skerryv1.StateFailed || e.Verdict.Kind != skerryv1.VerdictQuotaExceeded || e.Verdict.Limit != "workspace_bytes" || e.Verdict.GetExitCode() != 0 {
 		t.Fatalf("over the quota: %s %v", e.State, e.Verdict)
 	}
