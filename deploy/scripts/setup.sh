@@ -254,6 +254,10 @@ if [ "${#all[@]}" -gt 0 ]; then
 	[ "${#programs[@]}" -eq 0 ] || quietly "${programs[@]}"
 fi
 
+# pip's flags for a lock, which already lists every dependency. Without --no-deps, Debian 12's pip ignores the
+# pin of a package that another one needs with an extra, and fails once it has a newer release (pypa/pip#9644).
+pip_locked=(--quiet --no-input --disable-pip-version-check --require-hashes --no-deps)
+
 # ruff, mypy and the libraries that the checked code imports, at locked versions.
 linters() { venv lint e2e/clients/requirements.txt --no-compile; }
 
@@ -411,7 +415,7 @@ python312_venv() {
 	need_root "$lock"
 	echo "setup: installing $lock in $to"
 	"${sudo[@]}" $tools/python3.12/bin/python -m venv --clear "$to"
-	"${sudo[@]}" "$to/bin/pip" install --quiet --no-input --disable-pip-version-check --require-hashes -r "$lock"
+	"${sudo[@]}" "$to/bin/pip" install "${pip_locked[@]}" -r "$lock"
 	"${sudo[@]}" cp "$lock" "$to"
 }
 
@@ -471,7 +475,7 @@ clients() {
 	"${sudo[@]}" rm -rf "$to" && "${sudo[@]}" mkdir -p "$to" &&
 		"${sudo[@]}" cp $from/package.json $from/package-lock.json "$to" &&
 		"${sudo[@]}" npm ci --prefix "$to" --silent --ignore-scripts --no-audit --no-fund &&
-		"${sudo[@]}" /usr/bin/python3 -m pip download --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes --dest "$to/wheels" -r $from/requirements.txt &&
+		"${sudo[@]}" /usr/bin/python3 -m pip download "${pip_locked[@]}" --only-binary :all: --dest "$to/wheels" -r $from/requirements.txt &&
 		"${sudo[@]}" cp $from/requirements.txt "$to"
 }
 
@@ -482,7 +486,7 @@ venv() {
 	need_root "$lock"
 	echo "setup: installing $lock in $to"
 	"${sudo[@]}" /usr/bin/python3 -m venv --clear --without-pip "$to" &&
-		"${sudo[@]}" /usr/bin/python3 -m pip --python "$to/bin/python" install --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes "${@:3}" -r "$lock" &&
+		"${sudo[@]}" /usr/bin/python3 -m pip --python "$to/bin/python" install "${pip_locked[@]}" --only-binary :all: "${@:3}" -r "$lock" &&
 		"${sudo[@]}" cp "$lock" "$to"
 }
 mcp1_sdk() { venv mcp1; }
