@@ -204,6 +204,12 @@ for goal; do
 	"for_$goal"
 done
 
+# All clones share the tools, so concurrent runs take turns.
+if [[ -n ${need[*]}${programs[*]}${later[*]} && -r ${tools%/*} ]] && command -v flock >/dev/null; then
+	exec 9<"${tools%/*}"
+	flock --nonblock 9 || { echo "setup: waiting for another run of setup.sh" && flock 9; }
+fi
+
 # An ordinary user's tests skip what needs a missing tool. Everything else fails without it.
 optional=
 if [[ $1 = test || $1 = tools ]] && [ -z "${SKERRY_REQUIRE_PROBES:-}" ]; then
@@ -239,7 +245,8 @@ quietly() {
 	return $rc
 }
 
-install() { "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null; }
+# A service that a package starts must not inherit the lock.
+install() { "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null 9<&-; }
 
 all=("${need[@]}" "${programs[@]}")
 if [ "${#all[@]}" -gt 0 ]; then
