@@ -15,6 +15,7 @@ import (
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/envproxy"
 	"skerry.internal/internal/base/errorbody"
+	"skerry.internal/internal/base/streambody"
 	"skerry.internal/internal/format/textfile"
 	"skerry.internal/internal/telemetry/traceparent"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -74,7 +75,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.HasSuffix(r.URL.Path, skerryv1connect.ExecutionServicePortForwardProcedure) {
 		next = t.duplex
 	}
-	res, err := errorbody.Receive(next.RoundTrip(r))
+	res, err := errorbody.Receive(next.RoundTrip(streambody.Guard(r)))
 	if err == nil && res.StatusCode == http.StatusOK {
 		t.reached.Store(true)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/base/errorbody"
+	"skerry.internal/internal/base/streambody"
 )
 
 // ErrNoUpgrade is a request to Path that does not ask for this protocol.
@@ -85,11 +86,13 @@ func NewClientConn(ctx context.Context, conn net.Conn) (*ClientConn, error) {
 }
 
 // RoundTrip implements http.RoundTripper.
-func (c *ClientConn) RoundTrip(req *http.Request) (*http.Response, error) { return c.h2.RoundTrip(req) }
+func (c *ClientConn) RoundTrip(req *http.Request) (*http.Response, error) {
+	return c.h2.RoundTrip(streambody.Guard(req))
+}
 
 // Do implements connect.HTTPClient; it follows no redirect.
 func (c *ClientConn) Do(req *http.Request) (*http.Response, error) {
-	return errorbody.Receive(c.h2.RoundTrip(req))
+	return errorbody.Receive(c.RoundTrip(req))
 }
 
 // Done is closed when the link has ended.
