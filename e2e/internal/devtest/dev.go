@@ -105,15 +105,18 @@ func NewUnder(t testing.TB, wrapper, args []string, env ...string) *Dev {
 	if err := os.Mkdir(d.Dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		d.Kill()
-		d.RemoveData(d.Dir)
-		if t.Failed() {
-			t.Logf("skerry dev said:\n%s", d.Log.String())
-		}
-	})
+	t.Cleanup(d.end)
 	d.Start()
 	return d
+}
+
+// end kills the daemon, removes its data, and prints its log if the test has failed.
+func (d *Dev) end() {
+	d.Kill()
+	d.RemoveData(d.Dir)
+	if d.T.Failed() {
+		d.T.Logf("skerry dev said:\n%s", d.Log.String())
+	}
 }
 
 // RemoveData ends the supervisors of killed daemons, and removes their directory, in which
@@ -230,7 +233,7 @@ func NewSingleIDDev(t *testing.T, wrapper []string, args ...string) *Dev {
 	install := fmt.Sprintf(`cp --remove-destination "${1%%/*}"/skerry "${1%%/*}"/skerry-dev "${1%%/*}"/runnerd-shim "$0" && chown %[1]d "$0" && shift && umask 077 &&
 		exec setpriv --reuid %[1]d --regid %[1]d --clear-groups "$0/skerry" "$@"`, OrdinaryUID)
 	d := &Dev{T: t, Dir: dir, Wrapper: append(wrapper, "sh", "-c", install, dir), Args: args}
-	t.Cleanup(func() { d.Kill(); d.RemoveData(dir) })
+	t.Cleanup(d.end)
 	d.Start()
 	return d
 }
