@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
+
+	"skerry.internal/internal/base/retry"
 )
 
 // begin makes the change durable and starts it. env without an id is new.
@@ -96,11 +99,15 @@ func (s *Service) changing(environment string) bool {
 }
 
 // run takes a change from its place in the lane to its end. It leaves it to a
-// later Recover when the service closes, or when its records can't be written.
+// later Recover when the service closes. The next change must not start before this
+// one's end is recorded: both would build on the same head, and one would be lost.
 func (s *Service) run(ctx context.Context, rev Revision, before <-chan struct{}) (ended bool) {
 	select {
 	case <-before:
 	case <-ctx.Done():
+	}
+	if s.ctx.Err() != nil { // ctx may not have ended yet, although the previous change's has
+		return false
 	}
 	err := context.Cause(ctx)
 	if err == nil {
@@ -109,14 +116,27 @@ func (s *Service) run(ctx context.Context, rev Revision, before <-chan struct{})
 	if s.ctx.Err() != nil && err != nil {
 		return false
 	}
-	if rev, err = s.finish(rev, err); err != nil {
-		s.log.Error("end of a change not recorded; the next start takes it up again", "environment", rev.Environment, "revision", rev.ID, "err", err)
+	var final Revision
+	delays := retry.Backoff{First: 100 * time.Millisecond, Max: 10 * time.Second}
+	unrecorded := delays.Do(s.ctx, retry.Forever, storageError, func() (saveErr error) {
+		if final, saveErr = s.finish(rev, err); saveErr != nil {
+			s.log.Error("end of a change not recorded", "environment", rev.Environment, "revision", rev.ID, "err", saveErr)
+		}
+		return saveErr
+	})
+	if unrecorded != nil {
 		return false
 	}
 	if s.cfg.Ended != nil {
-		s.cfg.Ended(rev)
+		s.cfg.Ended(final)
 	}
 	return true
+}
+
+// storageError is false for a refusal, such as a missing environment, which no retry changes.
+func storageError(err error) bool {
+	var refused *Error
+	return !errors.As(err, &refused)
 }
 
 // tidy collects after a change, for which nobody waits.
