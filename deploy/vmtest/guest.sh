@@ -16,13 +16,14 @@ delegated() {
 export -f delegated
 
 # scope_daemons makes the e2e tests start each daemon in a scope of its own with Delegate=yes.
+# A daemon that a test starts as another user gets none, because only root may ask for it.
 scope_daemons() {
 	export SKERRY_BIN=/payload/scoped
 	[ ! -e $SKERRY_BIN ] || return 0
 	cp -al /payload/bin $SKERRY_BIN && rm $SKERRY_BIN/skerry
 	cat >$SKERRY_BIN/skerry <<'W'
 #!/bin/sh
-[ "$1" = dev ] || exec /payload/bin/skerry "$@"
+[ "$1" = dev ] && [ "$(id -u)" = 0 ] || exec /payload/bin/skerry "$@"
 exec systemd-run --quiet --scope -p Delegate=yes /payload/bin/skerry "$@"
 W
 	chmod 755 $SKERRY_BIN/skerry

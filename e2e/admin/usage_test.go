@@ -2,6 +2,7 @@ package admin
 
 import (
 	"math"
+	"path/filepath"
 	"regexp"
 	"testing"
 	"time"
@@ -97,7 +98,7 @@ func TestQuotasOfHoursAndStorage(t *testing.T) {
 	d.Prints(root, "device_hours,storage_bytes$", "quota", "set", "--project", "default", "--storage", "1MiB")
 	d.MCPOverHTTP(t, bob).Shows("write_file", `{"path":"a","content":"a"}`, "^QUOTA_EXCEEDED.*project default")
 	d.Prints(child, `used \d.\d MiB .* of 1 MiB of storage; delete files`, "sh", "cp big third")
-	d.Prints(child, "QUOTA_EXCEEDED", "file", "put", "usage_test.go", "upload")
+	d.Prints(child, "QUOTA_EXCEEDED", "file", "put", devtest.WriteFile(t, filepath.Join(t.TempDir(), "upload"), "text\n"), "upload")
 	d.Prints(child, "", "file", "rm", "big")
 	d.MCPOverHTTP(t, child).Good("run_shell", map[string]any{"command": "rm other"})
 	d.Client(child).WantOutput(t, "echo free", nil, "free\n") // immediately, before the head is recorded
