@@ -223,6 +223,8 @@ test-services: build-tests #: Run real network clients, PostgreSQL and Redis in 
 	@deploy/scripts/setup.sh services
 	@$(RUN_TESTS) -tags services -run '^TestServices$$' ./e2e/slurm
 
+# With 100 seeds, the comparisons need longer than the usual limit.
+test-docker: TEST_TIMEOUT = 2h
 test-docker: setup build-tests #: Compare builds, instances and many generated scripts with Docker's own daemon (as root)
 	@$(RUN_TESTS) -tags docker -run '^Test(SameResultsAsDocker|DoctorsAdviceWorksInDocker)$$' ./e2e/builds
 	@SKERRY_LONG=1 $(RUN_TESTS) -tags docker ./e2e/dockerdiff
