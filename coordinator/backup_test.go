@@ -150,3 +150,24 @@ func TestRestoreKeepsRunnerTokens(t *testing.T) {
 		f.awaitRunner("later")
 	})
 }
+
+// A restore of data would take such a link as proof that its runner has the restored state's workspaces.
+func TestNoCallAfterARestoreSeesAnEarlierLink(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t, 1)
+		n := f.leader()
+		f.runner("r1", f.endpoints()...)
+		info, data := n.save(t)
+		for round := range 20 {
+			waittest.Until(t, "the runner is connected", func() bool { return n.links.Get("r1") != nil })
+			before := n.links.Get("r1")
+			n.mustRestore(t, info, data, false)
+			for n.leadership.ConfirmedTenure(t.Context()) == nil {
+				time.Sleep(time.Millisecond)
+			}
+			if n.links.Get("r1") == before {
+				t.Fatalf("restore %d kept the link", round)
+			}
+		}
+	})
+}

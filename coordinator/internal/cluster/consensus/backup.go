@@ -161,6 +161,8 @@ func (b *Backups) RestoreSnapshot(ctx context.Context, in *connect.ClientStream[
 	if err != nil {
 		return nil, err
 	}
+	// ctx ends with the tenure. Until then, the caller's next call would see the new state with the old links.
+	<-ctx.Done()
 	return connect.NewResponse(&skerryv1.RestoreSnapshotResponse{Index: index}), nil
 }
 

@@ -51,6 +51,9 @@ type Link struct {
 	IsPilot bool
 	// Checked: the runner supports store checks and bundles.
 	Checked atomic.Bool
+	// Generation is what Set.Begin returned for this link.
+	Generation uint64
+	removed    bool // guarded by Set.mu
 	// Assigned counts the runner's workspaces, including those being created.
 	Assigned atomic.Int32
 
@@ -211,6 +214,8 @@ type Set struct {
 	mu      sync.RWMutex
 	byName  map[string]*Link
 	closing bool
+	// generation counts the calls of Drop.
+	generation uint64
 	// byKind has the names in byName, by Link.IsPilot.
 	byKind map[bool]map[string]struct{}
 	// censuses outlive their links.
@@ -261,22 +266,22 @@ func (s *Set) All() []*Link {
 	return out
 }
 
-// Begin counts one link under way; false: the coordinator is closing.
-func (s *Set) Begin() bool {
+// Begin counts one link under way, and returns its Generation. It fails if the coordinator is closing.
+func (s *Set) Begin() (generation uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closing {
-		return false
+		return 0, false
 	}
 	s.work.Add(1)
-	return true
+	return s.generation, true
 }
 
-// Add makes l, which has claimed the name, the link of its runner.
+// Add makes l, which has claimed the name, the link of its runner. It refuses a link that began before a Drop.
 func (s *Set) Add(l *Link) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closing {
+	if s.closing || l.Generation != s.generation {
 		return false
 	}
 	s.byName[l.Name], s.censuses[l.Name] = l, l.Census
@@ -290,9 +295,10 @@ func (s *Set) Add(l *Link) bool {
 func (s *Set) Remove(l *Link, grace time.Duration, down func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.byName[l.Name] != l {
+	if current := s.byName[l.Name]; l.removed || current != nil && current != l {
 		return
 	}
+	l.removed = true
 	delete(s.byName, l.Name)
 	delete(s.byKind[l.IsPilot], l.Name)
 	s.startGrace(l.Name, grace, down)
@@ -356,15 +362,22 @@ func (s *Set) CutDenied(view state.Reader, now time.Time) {
 	}
 }
 
-// Drop ends all links and forgets who was expected: another coordinator leads.
+// Drop ends all links and forgets who was expected, because a tenure has ended. The links leave the set
+// immediately: the next tenure may have a restored state, with which their runners' stores were not compared.
 func (s *Set) Drop() {
 	s.mu.Lock()
+	dropped := s.byName
+	s.byName = map[string]*Link{}
+	for _, names := range s.byKind {
+		clear(names)
+	}
+	s.generation++
 	for name := range s.grace {
 		s.stopGrace(name)
 	}
 	clear(s.censuses)
 	s.mu.Unlock()
-	for _, l := range s.All() {
+	for _, l := range dropped {
 		_ = l.Conn.Close()
 	}
 }

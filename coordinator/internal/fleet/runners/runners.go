@@ -102,7 +102,8 @@ func (a *Acceptor) ServeLink() http.Handler {
 			return
 		}
 		defer release()
-		if !a.Links.Begin() {
+		generation, ok := a.Links.Begin()
+		if !ok {
 			a.Refuse(w, r, rpcerr.ShuttingDown())
 			return
 		}
@@ -118,7 +119,7 @@ func (a *Acceptor) ServeLink() http.Handler {
 		client, err := link.NewClientConn(ctx, conn)
 		if err == nil {
 			l := links.New(id.Subject, number, id.TokenID, client)
-			l.Remote = r.RemoteAddr
+			l.Remote, l.Generation = r.RemoteAddr, generation
 			l.Coordinators.Store(&endpoints)
 			if id.Certificate {
 				l.Peer, _ = auth.PeerOf(r)
@@ -175,7 +176,7 @@ func (a *Acceptor) runLink(ctx context.Context, l *links.Link) error {
 	l.Assigned.Store(int32(len(a.Store.Read().WorkspacesOfRunner(l.Name))))
 	a.Connecting(l.Name)
 	if !a.Links.Add(l) {
-		return rpcerr.ShuttingDown()
+		return rpcerr.NotLeader("this coordinator stopped leading while the runner connected")
 	}
 	defer a.Links.Remove(l, a.Grace, func() { a.MarkDown(l.Name) })
 	startImages()
