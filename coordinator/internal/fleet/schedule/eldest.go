@@ -33,6 +33,22 @@ func (p *planner) findEldest(waiting []*Request) {
 	p.eldest = found
 }
 
+// notePassing records that a grant passes its family's eldest request. Backfill counts only if it is smaller, and if the
+// reservation waits for another family's lease. Otherwise a long lease that went first would make room for backfill
+// that puts the next one first, and the family would stay above its share.
+func (p *planner) notePassing(r *Request, runners []string) {
+	e := p.eldest[r.Family]
+	if e == nil || e.ID == r.ID {
+		return
+	}
+	smaller := r.Chips*r.nodes() < e.Chips*e.nodes()
+	exempt := func(name string) bool {
+		kept := p.runners[name].reservation
+		return kept != nil && (!smaller || p.rooms[name].releasesAt(r.Family, kept.at))
+	}
+	e.passed = e.passed || !slices.ContainsFunc(runners, exempt)
+}
+
 // order puts the requests first that their own families have passed for too long. A family's small requests
 // can use up its share, so that its large one would never be first for long enough to collect its chips.
 func (p *planner) order(requests []*Request) {

@@ -180,6 +180,7 @@ func (p *planner) obstacle(r *Request, name string) Obstacle {
 }
 
 func (p *planner) grant(r *Request, runners []string, busy bool) {
+	p.notePassing(r, runners)
 	until := limitFrom(p.now, r.Limit)
 	for _, name := range runners {
 		p.rooms[name].take(r.Family, r.Chips, until)
@@ -190,11 +191,6 @@ func (p *planner) grant(r *Request, runners []string, busy bool) {
 	p.promises[r.ID] = &promise{Request: *r, runners: runners, unclaimed: slices.Clone(runners), busy: busy, until: p.now.Add(PromiseLife)}
 	p.shares.hold(p.now, r.Party, r.Chips*len(runners))
 	p.Served(p.now, r.Party, true)
-	if e := p.eldest[r.Family]; e != nil && e.ID != r.ID {
-		// Backfill of the same size does not count, or long leases that go first would make room for more of it for ever.
-		backfill, smaller := slices.ContainsFunc(runners, p.Reserved), r.Chips*r.nodes() < e.Chips*e.nodes()
-		e.passed = e.passed || smaller || !backfill
-	}
 	p.decisions[r.ID] = Decision{Runners: runners, Busy: busy}
 }
 

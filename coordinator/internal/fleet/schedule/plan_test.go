@@ -198,6 +198,15 @@ func TestAFamilysOldestRequestGoesFirstInTheEnd(t *testing.T) {
 	}
 }
 
+func TestBackfillPassesOnlyBehindAnotherFamilysLease(t *testing.T) {
+	for holder, want := range map[string]string{"cy": "reserves a, waits", "ann": "waits, reserves a"} {
+		s := stateWith(chips(2, lease("x", holder, 1, time.Hour)), chips(8, lease("y", "ann", 8, time.Hour)))
+		large, other := ask("1", 2, "a", overdue), ask("2", 2, "a", overdue, of("bob"))
+		wantPlan(t, s, 0, "waits, reserves a, a", large, other, ask("3", 1, "a", within(time.Minute)))
+		wantPlan(t, s, maxPassed, want, large, other)
+	}
+}
+
 func TestPositionsCountTheRequestsThatWait(t *testing.T) {
 	got := stateWith(chips(1)).Plan(epoch, []*Request{ask("1", 1, "a"), ask("2", 1, "a"), ask("3", 1, "a", of("bob"))})
 	if got["1"].Position != 0 || got["3"].Position != 1 || got["2"].Position != 2 {

@@ -18,8 +18,9 @@ type room struct {
 }
 
 type release struct {
-	at    time.Time
-	chips int
+	at     time.Time
+	chips  int
+	family string
 }
 
 // rooms subtracts the promises from the runners' reports.
@@ -44,7 +45,7 @@ func roomOf(now time.Time, report Report) *room {
 		}
 	}
 	// The runner probes a chip after its lease.
-	r.releases = append(r.releases, release{now, max(r.free-report.Free, 0)})
+	r.releases = append(r.releases, release{at: now, chips: max(r.free-report.Free, 0)})
 	r.free = report.Free
 	// A request in the runner's queue that seems to fit is about to get its chips, or they are kept from it.
 	for _, c := range report.Claims {
@@ -61,7 +62,7 @@ func (r *room) take(family string, chips int, until time.Time) {
 		until = never
 	}
 	r.free -= chips
-	r.releases = append(r.releases, release{until, chips})
+	r.releases = append(r.releases, release{until, chips, family})
 	if r.perFamily == 0 {
 		return
 	}
@@ -93,6 +94,11 @@ func (r *room) limits(request *Request) bool {
 		chips += first.Chips
 	}
 	return r.exceeds(request.Family, chips)
+}
+
+// releasesAt reports whether a time limit of the family's ends at t.
+func (r *room) releasesAt(family string, t time.Time) bool {
+	return slices.ContainsFunc(r.releases, func(next release) bool { return next.family == family && next.at.Equal(t) })
 }
 
 func (r *room) freeAt(t time.Time) int {
