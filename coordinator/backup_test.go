@@ -163,7 +163,7 @@ func TestNoCallAfterARestoreSeesAnEarlierLink(t *testing.T) {
 			before := n.links.Get("r1")
 			n.mustRestore(t, info, data, false)
 			for n.leadership.ConfirmedTenure(t.Context()) == nil {
-				time.Sleep(time.Millisecond)
+				time.Sleep(time.Millisecond) // virtual time, until the next tenure
 			}
 			if n.links.Get("r1") == before {
 				t.Fatalf("restore %d kept the link", round)

@@ -54,7 +54,7 @@ func TestADroppedRunnerHasOneGracePeriod(t *testing.T) {
 		began, down := time.Now(), make(chan time.Duration, 2)
 		for range 2 {
 			s.Remove(l, time.Minute, func() { down <- time.Since(began) })
-			time.Sleep(time.Second)
+			time.Sleep(time.Second) // virtual time: a second Remove must not restart the timer
 		}
 		if after := <-down; after != time.Minute {
 			t.Errorf("the runner was down after %v", after)
