@@ -89,6 +89,25 @@ class Owners(unittest.TestCase):
                 self.assertEqual(self.raised(box.read, "/tmp/a"), (skerry.ClusterError, "pilot_ended"))
 
 
+class StoppedCluster(unittest.TestCase):
+    def test_a_closed_port_on_this_host_names_the_remedy(self) -> None:
+        async def awaited(endpoint: str) -> None:
+            async with skerry.AsyncClient(endpoint=endpoint, token="t") as client:
+                await client.files.read_file(path="a")
+
+        remedy = "start it with: skerry up"
+        with socket.socket() as one, socket.socket() as two:
+            for closed in (one, two):
+                closed.bind(("127.0.0.1", 0))  # without listen, so that it refuses
+            urls = [f"https://127.0.0.1:{closed.getsockname()[1]}" for closed in (one, two)]
+            for endpoint in (urls[0], ",".join(urls)):
+                with self.subTest(endpoint):
+                    with skerry.Client(endpoint=endpoint, token="t") as client, self.assertRaisesRegex(skerry.ClusterError, remedy):
+                        client.files.read_file(path="a")
+                    with self.assertRaisesRegex(skerry.ClusterError, remedy):
+                        asyncio.run(awaited(endpoint))
+
+
 class Arguments(unittest.TestCase):
     def test_typed_and_other_fields_reach_the_instance(self) -> None:
         self.assertLessEqual({"memory", "cpus", "user", "workdir"}, inspect.signature(skerry.Client.start_instance).parameters.keys())

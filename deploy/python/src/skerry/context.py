@@ -150,8 +150,12 @@ def _members(saved: dict[str, str]) -> tuple[str, ...]:
 
 def _ordered(saved: tuple[str, ...], members: tuple[str, ...]) -> tuple[str, ...]:
     """The members come first if the cluster has left the saved addresses."""
-    current = any(e in members or re.fullmatch(rf"https?://({_LOOPBACK})(:\d+)?", e) for e in saved)
+    current = any(e in members or _on_loopback(e) for e in saved)
     return tuple(dict.fromkeys(saved + members if current else members + saved))
+
+
+def _on_loopback(endpoint: str) -> bool:
+    return bool(re.fullmatch(rf"https?://({_LOOPBACK})(:\d+)?", endpoint))
 
 
 def _default() -> Path:

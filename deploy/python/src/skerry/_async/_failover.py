@@ -14,7 +14,7 @@ from .._proof import UNPROVED, owner_problem
 from .._proxy import direct_mounts
 from .._refusals import read_while_writing
 from .._watchdog import LONG_S, PROBE_S, Endpoint, Flight, Watchdog
-from ..context import Context
+from ..context import Context, _on_loopback
 from ..errors import UNAVAILABLE, SkerryError, lost
 
 # Methods that have the same effect when they are sent twice.
@@ -151,6 +151,8 @@ def words(e: Exception) -> str:
 
 def _unavailable(failures: dict[Endpoint, Exception]) -> SkerryError:
     text = "; ".join(f"{endpoint.url}: {words(e)}" for endpoint, e in failures.items())
+    if all(_caused_by(e, ConnectionRefusedError) and _on_loopback(endpoint.url) for endpoint, e in failures.items()):
+        text += "; if this is a cluster of your own, start it with: skerry up, or skerry dev"
     return SkerryError(text, reason=UNAVAILABLE, code="unavailable", retryable=not all(map(_untrusted, failures.values())))
 
 
@@ -163,6 +165,10 @@ def _refused_tls(e: BaseException | None) -> bool:
 
 def _untrusted(e: BaseException | None) -> bool:
     """Whether a certificate is at fault, which a retry does not fix."""
-    while e is not None and not isinstance(e, ssl.SSLCertVerificationError):
+    return _caused_by(e, ssl.SSLCertVerificationError)
+
+
+def _caused_by(e: BaseException | None, kind: type[BaseException]) -> bool:
+    while e is not None and not isinstance(e, kind):
         e = e.__cause__ or e.__context__
     return e is not None
