@@ -42,6 +42,8 @@ func TestUpWithACommandSavesItsDataAtASignal(t *testing.T) {
 		{"term", "", "kill -TERM $!"},
 		{"deaf", `sh -c 'trap "" TERM; "$@" & until skerry status | grep -q "^coordinator *stopped"; do sleep 0.1; done; kill $!' sh `, "kill -TERM $!"},
 		{"all", "", "kill -TERM $(pgrep -u $UID 'skerry|runnerd|coordinator|bwrap|sleep') || true"},
+		// The command ends before the signal reaches skerry up. The stopped runner delays the shutdown until then.
+		{"late", "", `pkill -STOP -u $UID -x runnerd; while pkill -u $UID -f '^skerry sh'; do sleep 0.1; done; kill -TERM $!; pkill -CONT -u $UID -x runnerd`},
 		{"kill", "", "kill -KILL $!"},
 	} {
 		h.run("rm -f out; skerry up -- " + c.command + waitsInSandbox + c.name + " >out 2>&1 & until grep -qs started out; do sleep 0.1; done; " + c.kill + "; wait $! || true")

@@ -48,15 +48,18 @@ func (c *Cluster) RunOnNode(ctx context.Context, o Options, terminated <-chan st
 		case <-time.After(commandGrace):
 		}
 	}
-	err = c.checkDaemons()
-	if ctx.Err() != nil { // a scheduler signals the daemons too
-		err = nil
-		defer c.notef("a signal has ended the cluster, and any work that still ran")
-	} else if err == nil {
+	ended := c.checkDaemons()
+	if ctx.Err() == nil && ended == nil {
 		c.cancelLeftWork(lasting, api)
 	}
 	api.Close() // the coordinator would wait for this connection
-	return errors.Join(err, c.stopAll(lasting))
+	err = c.stopAll(lasting)
+	// A scheduler signals the command and the daemons too, and they can end before this process gets its signal.
+	if ctx.Err() != nil {
+		c.notef("a signal has ended the cluster, and any work that still ran")
+		return err
+	}
+	return errors.Join(ended, err)
 }
 
 // cancelLeftWork tells the user what the command did not wait for. If this fails, the runner still drains when it stops.
