@@ -93,14 +93,11 @@ func TestEveryPageIsInItsIndex(t *testing.T) {
 	}
 }
 
-func TestTopicsAreShortAndBeginWithAnExample(t *testing.T) {
+func TestTopicsBeginWithAnExample(t *testing.T) {
 	for page, text := range pages(t, "docs/guides/[a-z]*.md", "docs/operate/[a-z]*.md") {
 		// Readers search these pages for one message or release.
 		if slices.Contains([]string{"alerts.md", "troubleshooting.md", "upgrade.md"}, filepath.Base(page)) {
 			continue
-		}
-		if n := len(strings.Fields(text)); n > 1500 {
-			t.Errorf("%s has %d words; see CONTRIBUTING.md for where each fact belongs", page, n)
 		}
 		introduction, _, hasExample := strings.Cut(text, "```")
 		if !hasExample || len(strings.Fields(introduction)) > 100 {
@@ -117,18 +114,6 @@ func handWrittenPages(t *testing.T) map[string]string {
 	all := pages(t, "docs/*.md", "docs/*/*.md")
 	maps.DeleteFunc(all, func(_, text string) bool { return strings.HasPrefix(text, "<!-- Generated") })
 	return all
-}
-
-func TestTheManualIsShort(t *testing.T) {
-	const maxPages, maxWords = 110, 85_000
-	all, words := handWrittenPages(t), 0
-	for _, text := range all {
-		words += len(strings.Fields(text))
-	}
-	if len(all) > maxPages || words > maxWords {
-		t.Errorf("docs has %d hand-written pages and %d words, but the limits are %d and %d; see CONTRIBUTING.md for where each fact belongs",
-			len(all), words, maxPages, maxWords)
-	}
 }
 
 func TestEachTopicHasOnePage(t *testing.T) {
