@@ -344,7 +344,7 @@ bench-docker: setup build ## Measure Docker's clients with Skerry, Docker and Po
 	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/instances -run '$(or $(value RUN),^TestMeasureDocker)' $(ARGS)
 
 .PHONY: bench-release
-RELEASE := 1f05f35a
+RELEASE := 20195f8a
 bench-release: build ## Compare the rates of commands and episodes with those of a release (RELEASE=1d45e1d for another)
 	@deploy/scripts/setup.sh test
 	@deploy/scripts/fetch-modules.sh

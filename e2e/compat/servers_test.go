@@ -15,6 +15,7 @@ import (
 
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/npu/nputest"
+	_ "skerry.internal/proto/skerry/backup/v1"
 	_ "skerry.internal/proto/skerry/peer/v1"
 	_ "skerry.internal/proto/skerry/v1"
 )
@@ -77,7 +78,8 @@ func (c *cluster) exercise(site string) string {
 // routes lists the paths that exist. A GET has no effect on any of them.
 func (c *cluster) routes(t *testing.T) (found []string) {
 	paths := []string{"/healthz", "/readyz", "/metrics", "/mcp", "/skerry/v1/link", "/skerry/v1/admin-token", "/skerry/v1/addresses", "/ui/", "/ui/login",
-		"/metrics/discovery/coordinators", "/metrics/discovery/runners", "/metrics/coordinator", "/metrics/runner?name=r1", "/absent"}
+		"/metrics/discovery/coordinators", "/metrics/discovery/runners", "/metrics/coordinator", "/metrics/runner?name=r1",
+		"/skerry/v1/backup/skerry.peer.v1.PeerService/Fetch", "/absent"}
 	protoregistry.GlobalFiles.RangeFiles(func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
 			service := file.Services().Get(i)

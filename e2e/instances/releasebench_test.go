@@ -27,7 +27,7 @@ import (
 )
 
 var (
-	against   = flag.String("against", "1f05f35a", "the commit that TestMeasureRelease compares with")
+	against   = flag.String("against", "20195f8a", "the commit that TestMeasureRelease compares with")
 	pairs     = flag.Int("pairs", 15, "its number of rounds for each side")
 	roundTime = flag.Duration("round", 3*time.Second, "the duration of each round")
 )

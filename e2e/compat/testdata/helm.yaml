@@ -26,7 +26,7 @@ service: {type: NodePort, nodePort: 7003, annotations: {name: kept-service-annot
 runners:
   <<: *pod
   replicas: 704
-  devices: {count: 8, resource: vendor.example/kept-runner-chip, fromAnnotation: true, hostPaths: [/kept-runner-path]}
+  devices: {count: 8, resource: vendor.example/kept-runner-chip, fromAnnotation: true, mountDriver: false, hostPaths: [/kept-runner-path]}
   privileged: false
   drainSeconds: 705
   updateStrategy: OnDelete
@@ -47,7 +47,7 @@ pools:
     slots: 716
     labels: {name: kept-pool-label}
     projects: [kept-pool-project]
-    devices: {count: 2, resource: vendor.example/kept-pool-chip, fromAnnotation: true, hostPaths: [/kept-pool-path]}
+    devices: {count: 2, resource: vendor.example/kept-pool-chip, fromAnnotation: true, mountDriver: true, hostPaths: [/kept-pool-path]}
     privileged: true
     config: {volumes: {kept-pool-config: {path: /data, projects: [name]}}}
 
@@ -63,7 +63,7 @@ poolDefaults:
   slots: 736
   labels: {name: kept-default-label}
   projects: [kept-default-project]
-  devices: {count: 1, resource: vendor.example/kept-default-chip, fromAnnotation: false, hostPaths: [/kept-default-path]}
+  devices: {count: 1, resource: vendor.example/kept-default-chip, fromAnnotation: false, mountDriver: false, hostPaths: [/kept-default-path]}
   privileged: false
   config: {labels: {note: kept-default-config}}
 

@@ -207,7 +207,8 @@ const AllProjects = "*"
 // Level 5 adds groups, main processes, named volumes, build records and layer trees.
 // Level 6 adds bind grants, the options of containers, handovers, recipes and the history.
 // Level 7 adds host ports, platforms, image mounts, process 1 and changes of limits and networks.
-const APILevel = 7
+// Level 8 adds visits, chains, directory artifacts and exports of incomplete images.
+const APILevel = 8
 
 // Values of RunOptions.ShellMode.
 const (

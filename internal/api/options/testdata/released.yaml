@@ -13,7 +13,7 @@ CopyArtifactRequest: {"artifact":-1,"concurrent":1,"if_exists":-1,"path":-1,"wor
 CopyQuery: {"content":6,"paths":6,"volume":6}
 CreateBuildRequest: {"builder":-1,"labels":-1,"names":-1,"runner":-1}
 CreateEnvironmentRequest: {"base":-1,"channels":-1,"file":1,"file_contents":1,"idempotency_key":-1,"index_url":-1,"language":-1,"lock":-1,"manager":-1,"name":-1,"packages":1,"python":-1,"runner":-1,"shared":-1,"skip_import":-1,"wait_ms":-1}
-DeclareArtifactsRequest: {"base_version_id":-1,"description":-1,"execution_id":0,"name":-1,"no_recipe":0,"paths":-1,"workspace":-1}
+DeclareArtifactsRequest: {"base_version_id":-1,"description":-1,"execution_id":0,"name":-1,"no_chain":0,"no_recipe":0,"paths":-1,"workspace":-1}
 DeleteBuildRequest: {"build_id":-1}
 DeleteEnvironmentRequest: {"environment_id":-1}
 DeleteFileRequest: {"concurrent":1,"path":-1,"recursive":-1,"workspace":-1}
@@ -93,7 +93,7 @@ ReadSkillRequest: {"path":-1,"skill":-1}
 RebuildEnvironmentRequest: {"channels":-1,"environment_id":-1,"idempotency_key":-1,"index_url":-1,"lock":-1,"wait_ms":-1}
 ReloadDaemonsRequest: {"names":-1}
 RepairWorkspaceRequest: {"workspace":-1}
-RerunArtifactRequest: {"artifact":-1,"env":-1,"network":-1,"return_when_started":0,"runner":-1,"wait_ms":-1,"writable_volumes":-1}
+RerunArtifactRequest: {"artifact":-1,"env":-1,"from_sources":0,"network":-1,"return_when_started":0,"runner":-1,"skip":0,"wait_ms":-1,"writable_volumes":-1}
 ResizeTerminalRequest: {"cols":-1,"execution_id":-1,"rows":-1}
 RestoreInstanceRequest: {"instance_id":6}
 RestoreWorkspaceRequest: {"path":-1,"snapshot":-1,"workspace":-1}
