@@ -2,7 +2,7 @@
 
 import sys
 
-__version__ = "0.7.0"
+__version__ = "0.8.0-dev"
 
 # The wheel also installs with an older Python, for its programs.
 if sys.version_info < (3, 10):  # noqa: UP036
