@@ -46,7 +46,7 @@ func checkEnds(s *site, x devtest.Machine, first int, freeze bool, endOther func
 		}
 	}
 	for _, id := range timedOut {
-		s.wantCause(id, ending.ImageUnavailable, "")
+		s.wantLateTimeout(id)
 	}
 	x.Halt()
 	s.owner.Wait(s.T, stopped)
@@ -58,7 +58,7 @@ func TestI12AFailedReadIsTheClustersFault(t *testing.T) {
 	t.Parallel()
 	withEachUser(t, impatient, func(t *testing.T, s *site) {
 		x, spared := s.startOn(borrower), s.startCold(borrower)
-		s.wantOwnUnlessLate(s.begin(s.withImage(), read(0)+"; exit 3"))
+		s.wantCause(s.begin(s.withImage(), read(0)+"; exit 3"), ending.Exited, "")
 		slow := s.begin(limited(spared.Options(), 2), "sleep 1000")
 		failing := []string{s.hold(x.Options(), read(1)+"; true"), s.hold(s.withImage(), read(1)+"; true")}
 		s.Crash(lender)

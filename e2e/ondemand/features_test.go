@@ -92,7 +92,7 @@ func checkKinds(s *site, user coldtest.User) {
 	coldtest.WantIncomplete(s.owner, s.image, borrower)
 
 	s.Crash(lender)
-	s.wantCause(s.begin(&skerryv1.RunOptions{Instance: member.ID, Npu: 1, TimeoutS: 2}, read(7)), ending.ImageUnavailable, "waited")
+	s.wantLateTimeout(s.begin(&skerryv1.RunOptions{Instance: member.ID, Npu: 1, TimeoutS: 2}, read(7)))
 	stuck := s.begin(&skerryv1.RunOptions{Instance: first.ID, Npu: 1}, read(7))
 	family := s.served()
 	s.signalServers(syscall.SIGSTOP)
@@ -102,10 +102,10 @@ func checkKinds(s *site, user coldtest.User) {
 	s.awaitGone(family)
 }
 
-func TestI12ASuspendedServerExplainsATimeout(t *testing.T) {
+func TestI12ASuspendedServerAnnotatesATimeout(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, coldtest.OneID, "")
 	x := s.startCold(borrower)
 	s.signalServers(syscall.SIGSTOP)
-	s.wantCause(s.begin(limited(x.Options(), 2), read(1)), ending.ImageUnavailable, "suspended")
+	s.wantLateTimeout(s.begin(limited(x.Options(), 2), read(1)))
 }

@@ -44,7 +44,7 @@ func TestI12AFailedReadDuringAStartIsTheClustersFault(t *testing.T) {
 	})
 }
 
-func TestI12AnInstanceThatExpiresWhileItWaitsIsMarked(t *testing.T) {
+func TestI12AnInstanceThatExpiresWhileItWaitsIsAnnotated(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, coldtest.Root, "images: {retry_for: 1h}")
 	s.startCold(borrower)
@@ -53,8 +53,10 @@ func TestI12AnInstanceThatExpiresWhileItWaitsIsMarked(t *testing.T) {
 	background := s.startOn(borrower)
 	background.Prints("cat /data/0 >/dev/null 2>&1 &", "")
 	devtest.Succeed(t, s.ann.API().UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: background.ID, TimeoutS: 5})
-	wantFault(s.awaitEnd(main), ending.ImageUnavailable)
-	wantFault(s.awaitEnd(background), ending.ImageUnavailable)
+	for _, x := range []devtest.Machine{main, background} {
+		wantFault(s.awaitEnd(x), "")
+		wantWait(t, x.Get().Suspicions, true)
+	}
 }
 
 func TestI1AStartThatWaitsForAFileCanBeDeleted(t *testing.T) {

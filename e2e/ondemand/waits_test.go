@@ -1,6 +1,9 @@
 package ondemand
 
 import (
+	"fmt"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -12,14 +15,6 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// wantOwnUnlessLate is for a failed command that waits only briefly, except on a loaded machine.
-func (s *site) wantOwnUnlessLate(id string) {
-	s.T.Helper()
-	if s.owner.Wait(s.T, id).Usage.GetImageWaitMs() < 900 {
-		s.wantCause(id, ending.Exited, "")
-	}
-}
-
 // holdLender lets reads wait until the result is called. The lender still counts as connected, so sandboxes can start.
 func (s *site) holdLender() (release func()) {
 	pid := s.Nodes[lender].Cmd.Process.Pid
@@ -27,51 +22,111 @@ func (s *site) holdLender() (release func()) {
 	return func() { s.owner.Check(syscall.Kill(pid, syscall.SIGCONT)) }
 }
 
-func TestI12ACommandThatFailsAfterItsOwnTimeoutIsMarked(t *testing.T) {
+// wantWait checks that a list of suspicions has a long wait, and whether its end looks like a deadline.
+func wantWait(t *testing.T, all []*skerryv1.Suspicion, deadline bool) {
+	t.Helper()
+	if !slices.ContainsFunc(all, func(s *skerryv1.Suspicion) bool { return s.Cause == ending.ImageWait && s.Deadline == deadline }) {
+		t.Errorf("want a long wait, with the deadline %v: %v", deadline, all)
+	}
+}
+
+// wantLateTimeout is for a command that reaches its own time limit while it waits.
+func (s *site) wantLateTimeout(id string) {
+	s.T.Helper()
+	wantWait(s.T, s.wantCause(id, ending.Timeout, "").Verdict.Suspicions, true)
+}
+
+func TestI12AWaitOnlyAnnotatesAResult(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, coldtest.OneID, "")
 	x := s.startCold(borrower)
 	defer s.holdLender()()
-	const impatientRead = "timeout -s KILL 3 cat /data/0; exit 124"
-	inside, alone := s.begin(x.Options(), impatientRead), s.begin(s.withImage(), impatientRead)
-	s.wantCause(inside, ending.ImageUnavailable, "waited")
-	s.wantCause(alone, ending.ImageUnavailable, "waited")
-	wantFault(x, ending.ImageUnavailable)
+	for n, c := range []struct {
+		code     int32
+		deadline bool
+	}{{3, false}, {0, false}, {124, true}} {
+		script := fmt.Sprintf("timeout -s KILL 3 cat /data/%d; exit %d", n, c.code)
+		for _, id := range []string{s.begin(x.Options(), script), s.begin(s.withImage(), script)} {
+			e := s.owner.Wait(t, id)
+			if v := e.Verdict; v.Owner != ending.Task || v.GetExitCode() != c.code || (e.State == skerryv1.StateCompleted) != (c.code == 0) {
+				t.Errorf("want the task's exit code %d: %v", c.code, e)
+			}
+			wantWait(t, e.Verdict.Suspicions, c.deadline)
+		}
+		wantWait(t, x.Get().Suspicions, c.deadline)
+	}
+	wantFault(x, "")
 }
 
-func TestI12AStoppedMainProcessCountsOnlyItsOwnWaits(t *testing.T) {
+func TestI12TheStopOfAServiceIsNoDeadline(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, coldtest.OneID, "")
 	s.startCold(borrower)
-	start := func(script string) devtest.Machine {
-		spec := &skerryv1.InstanceSpec{Image: s.image, Main: &skerryv1.MainProcess{Cmd: []string{"sh", "-c", script}}}
+	start := func(script, signal string) devtest.Machine {
+		spec := &skerryv1.InstanceSpec{Image: s.image, Main: &skerryv1.MainProcess{Cmd: []string{"sh", "-c", script}, StopSignal: signal}}
 		return s.running(devtest.Succeed(t, s.ann.API().StartInstance, &skerryv1.StartInstanceRequest{Runner: borrower, Spec: spec}).Instance)
 	}
 	const idle = "trap 'exit 0' TERM; sleep 1000 & wait"
 	defer s.holdLender()()
-	waiting, spared := start("cat /data/0 & "+idle), start(idle)
-	e := s.wantOutput(s.begin(spared.Options(), "timeout -s KILL 4 cat /data/1; true"), "")
-	spared.Halt()
-	waiting.Halt()
-	wantFault(waiting, ending.ImageUnavailable)
-	if own := spared.Get().ImageWaitMs - e.Usage.GetImageWaitMs(); own < 800 { // a loaded machine can delay its start's reads
-		wantFault(spared, "")
+	job, service, host := start("cat /data/0 & "+idle, "SIGKILL"), start("cat /data/0 & "+idle, "SIGTERM"), start(idle, "SIGKILL")
+	s.wantOutput(s.begin(host.Options(), "timeout -s KILL 4 cat /data/1; true"), "")
+	for _, c := range []struct {
+		x        devtest.Machine
+		code     int32
+		deadline bool
+	}{{job, 137, true}, {service, 0, false}, {host, 137, false}} {
+		c.x.Halt()
+		in := c.x.Get()
+		if in.Fault != nil || in.EndOwner != ending.Caller || in.GetExitCode() != c.code {
+			t.Errorf("want the caller's stop, with the exit code %d: %v", c.code, in)
+		}
+		wantWait(t, in.Suspicions, c.deadline)
+	}
+}
+
+// withUnreadableFile returns a shell for which a read of /data/0 waits for five minutes, because no source has that file.
+func withUnreadableFile(t *testing.T) *dockertest.Listener {
+	s := newSite(t, coldtest.OneID, "")
+	s.startCold(borrower)
+	s.damage(lender, 0)
+	return dockertest.WithoutListener(t, "SKERRY_ENDPOINT="+s.Ready.Endpoint, "SKERRY_TOKEN="+s.ann.Token)
+}
+
+//skerry:test needs=docker
+func TestI12DockerClientsGetTheirOwnResultsAfterAWait(t *testing.T) {
+	t.Parallel()
+	shell := withUnreadableFile(t)
+	devtest.WriteFile(t, shell.Dir+"/task", `slow='timeout -s KILL 3 cat /data/0'
+		docker run -d --name agent app sleep 1000 >/dev/null
+		docker exec agent sh -c "$slow; exit 3"; first=$?
+		docker exec agent touch /fixed; second=$?
+		docker exec agent test -e /fixed; echo "codes $first $second $?"
+		docker rm -f agent
+		docker run -d --name service app sh -c "trap 'exit 0' TERM; $slow; touch /up; sleep 1000 & wait" >/dev/null
+		until docker cp service:/up up 2>/dev/null; do sleep 0.2; done
+		docker stop service; echo "stop $? $(docker wait service)"
+		docker run --name job app sh -c "$slow; exit 5"; echo "run $?"
+		echo $SKERRY_RUN >run`)
+	out := shell.Shell(`skerry docker --fail-on-fault -- sh task 2>&1; echo "exit $?"`)
+	devtest.WantInOrder(t, "the run", out, "codes 3 0 0", "stop 0 0", "run 5", "3 containers; none was hit by the cluster",
+		"3 waited long", "0 of those", "\n  agent ", "\n  service ", "\n  job ", "image_wait: it waited", "history --suspected --run", "exit 0")
+	shell.Expect(`skerry instance history --suspected --fail-on-fault --run $(<run)`, "SUSPECTED", "job", "service", "agent", "image_wait")
+	if faults := shell.Shell(`skerry instance history --faults --run $(<run)`); strings.Contains(faults, "in_") {
+		t.Errorf("a wait is listed as a fault:\n%s", faults)
 	}
 }
 
 //skerry:test needs=docker
-func TestI12TheSummaryListsContainersAndBuildsThatWaited(t *testing.T) {
+func TestI12FailOnFaultCountsWaitsThatLookLikeDeadlines(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, coldtest.OneID, "")
-	s.startCold(borrower)
-	s.damage(lender, 0) // no source has this file, and a read waits for five minutes
-	shell := dockertest.WithoutListener(t, "SKERRY_ENDPOINT="+s.Ready.Endpoint, "SKERRY_TOKEN="+s.ann.Token)
+	shell := withUnreadableFile(t)
 	devtest.WriteFile(t, shell.Dir+"/task", `late='timeout -s KILL 3 cat /data/0 || exit 124'
-		docker run -d --name failed app sleep 1000; docker exec failed sh -c "$late" || true
+		docker run -d --name failed app sleep 1000; docker exec failed sh -c "$late" || echo "exec $?"
 		docker run -d --name removed app sleep 1000; docker exec -d removed cat /data/0
-		docker run --name main app sh -c "$late" || true
+		docker run --name main app sh -c "$late" || echo "run $?"
 		docker rm -f removed
 		mkdir image; printf 'FROM app\nRUN %s\n' "$late" >image/Dockerfile; docker build -t step image || true`)
 	out := shell.Shell(`skerry docker --fail-on-fault -- sh -e task 2>&1 || echo "exit $?"`)
-	devtest.WantTexts(t, out, "4 were hit by the cluster", "\n  failed ", "\n  removed ", "\n  main ", "\n  build step ", "exit 75")
+	devtest.WantTexts(t, out, "exec 124", "run 124", "code: 124", "none was hit by the cluster", "4 of those may have missed a deadline",
+		"\n  failed ", "\n  removed ", "\n  main ", "\n  build step ", "exit 75")
 }

@@ -20,6 +20,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/testkit/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -191,18 +192,17 @@ func (c *campaign) checkSummary(l *lane, total int) int {
 	if !found || strings.Contains(summary, "incomplete") {
 		c.t.Errorf("%s has no complete summary of %d episodes", l.name, total)
 	}
-	history, hit := &skerryv1.ListInstanceHistoryResponse{}, map[string]*skerryv1.InstanceRecord{}
-	if _, command, found := strings.Cut(l.stderr.String(), "to list them again: skerry "); found {
-		c.json("ann "+strings.TrimSpace(command)+" --json", history)
+	hit, suspected := c.listedBy(summary, "to list them again"), c.listedBy(summary, "to list the suspected ones")
+	deadlines := 0
+	for _, r := range suspected {
+		deadlines += len(ending.Deadlines(r.Suspicions))
 	}
-	for _, r := range history.Records {
-		hit[cmp.Or(r.Name, r.Labels["episode"])] = r
-	}
-	listed := slices.Sorted(slices.Values(regexp.MustCompile(`(?m)^  \S+`).FindAllString(strings.ReplaceAll(summary, "episode=", ""), -1)))
+	faults, _, _ := strings.Cut(summary, "\nskerry: ") // the suspected episodes follow
+	listed := slices.Sorted(slices.Values(regexp.MustCompile(`(?m)^  \S+`).FindAllString(strings.ReplaceAll(faults, "episode=", ""), -1)))
 	if want := slices.Sorted(maps.Keys(hit)); !slices.Equal(strings.Fields(strings.Join(listed, "")), want) {
 		c.t.Errorf("%s: the summary has %v, and the history %v", l.name, listed, want)
 	}
-	if got, want := l.cmd.ProcessState.ExitCode(), 75*min(len(hit), 1); got != want {
+	if got, want := l.cmd.ProcessState.ExitCode(), 75*min(len(hit)+deadlines, 1); got != want {
 		c.t.Errorf("%s exited with %d, want %d", l.name, got, want)
 	}
 	for n := range total {
@@ -212,13 +212,26 @@ func (c *campaign) checkSummary(l *lane, total int) int {
 	return len(hit)
 }
 
+// listedBy runs the command that a summary suggests after some words, if it does. It returns the records by episode.
+func (c *campaign) listedBy(summary, words string) map[string]*skerryv1.InstanceRecord {
+	history, records := &skerryv1.ListInstanceHistoryResponse{}, map[string]*skerryv1.InstanceRecord{}
+	if _, rest, found := strings.Cut(summary, words+": skerry "); found {
+		command, _, _ := strings.Cut(rest, "\n")
+		c.json("ann "+command+" --json", history)
+	}
+	for _, r := range history.Records {
+		records[cmp.Or(r.Name, r.Labels["episode"])] = r
+	}
+	return records
+}
+
 // checkEpisode accepts a mark on a right result only if the fault came before the sandbox's removal.
 func (c *campaign) checkEpisode(e episode, mark *skerryv1.InstanceRecord) {
 	switch r := e.round; {
 	case mark == nil && e.Wrong+e.Error != "":
 		c.t.Errorf("%s: %s has no mark: %s", r.name, e.Name, e.Wrong+e.Error)
 	case mark == nil:
-	case !e.wasHitByItsRound(mark) && !e.failedAfterWaitingForItsImage(mark):
+	case !e.wasHitByItsRound(mark):
 		c.t.Errorf("%s %s does not explain the mark of %s on %s: %v %s", r.name, r.victim, e.Name, mark.Runner, mark.Fault, e.Error)
 	case e.Wrong != "":
 		c.t.Errorf("%s: %s got a result instead of an error: %s, %v", r.name, e.Name, e.Wrong, mark.Fault)

@@ -47,20 +47,6 @@ func (c *campaign) loanFaults() []fault {
 	}
 }
 
-// failedAfterWaitingForItsImage checks a mark against the rule in docs/operate/on-demand-images.md, which applies on
-// every borrower. The rule never excuses a failed read, or a mark on a script that exits with 0.
-func (e episode) failedAfterWaitingForItsImage(mark *skerryv1.InstanceRecord) bool {
-	if !e.round.lent || e.Code == 0 || mark.Fault.Cause != ending.ImageUnavailable {
-		return false
-	}
-	var waited, total float64
-	if _, err := fmt.Sscanf(mark.Fault.Detail, "it waited %f s of its %f s for files of its image", &waited, &total); err != nil {
-		return false
-	}
-	const rounding = 0.1
-	return waited >= 0.9 && waited+rounding >= total/20
-}
-
 // lend gives an image to the storage runner. The other runners borrow until end is called.
 func (c *campaign) lend(tag string) (end func()) {
 	c.lentTag = tag

@@ -50,7 +50,7 @@ func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspac
 	}
 	end.fault.Mark(result.Verdict)
 	if x.Plan.RunsIn == "" { // an instance judges its own commands
-		live.MarkReads(end.reads, result.Verdict, false)
+		live.MarkReads(end.reads, result.Verdict)
 	}
 	x.Plan.Group.Conclude(result)
 	e.Instances.attribute(e.ctx, x, end, result)

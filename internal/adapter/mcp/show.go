@@ -118,6 +118,9 @@ func verdictText(v *skerryv1.Verdict) string {
 	if notice := ending.Notice(v); notice != "" {
 		out += "; it was " + notice + ", so this is not the command's own result"
 	}
+	if late := outcome.Suspicions(ending.Deadlines(v.Suspicions)); late != "" {
+		out += "; " + late
+	}
 	return out
 }
 

@@ -1,5 +1,15 @@
 // Package ending says who the end of a command or an instance belongs to (I12).
 //
+// # Evidence and suspicion
+//
+// Evidence replaces a result, and a suspicion only annotates it.
+//
+// A fault needs evidence: the cluster has ended the work, has failed one of its reads, writes or requests, or has
+// damaged its files or devices. Mark then gives the end to the cluster, and it is never a success.
+//
+// Anything else that may have affected the work, such as a wait, is a suspicion. That the work then failed is no
+// evidence, because tests fail by themselves all the time. Suspect adds an annotation, and changes nothing else.
+//
 // Owners and causes are stored, and are labels of metrics, so their values never change.
 package ending
 

@@ -6,9 +6,6 @@ import (
 	"skerry.internal/internal/api/platform"
 )
 
-// TimeoutExitCode is that of timeout(1) when it has ended its command.
-const TimeoutExitCode = 124
-
 // Emulated is an instance, or its record in the history.
 type Emulated interface {
 	GetEmulated() string

@@ -31,7 +31,7 @@ func ForHistory(in *skerryv1.Instance) *skerryv1.InstanceRecord {
 	r := &skerryv1.InstanceRecord{Id: in.Id, Agent: in.Agent, Runner: in.Runner, Name: Clip(Name(in)), Image: Clip(Image(in)),
 		Labels: keptLabels(in.GetSpec().GetLabels()), IdempotencyKey: in.IdempotencyKey, Created: in.Created, Stopped: in.Stopped,
 		ExitCode: in.ExitCode, EndOwner: in.EndOwner, EndCause: in.EndCause, Fault: in.Fault, StartTimes: in.StartTimes,
-		Emulated: in.Emulated, EmulatedTimeouts: in.EmulatedTimeouts, EmulatedKills: in.EmulatedKills,
+		Emulated: in.Emulated, EmulatedTimeouts: in.EmulatedTimeouts, EmulatedKills: in.EmulatedKills, Suspicions: in.Suspicions,
 		Changed: cmp.Or(in.Stopped, in.Started, in.Created)}
 	if in.Stopped != nil {
 		r.Detail = Clip(in.Detail)

@@ -85,51 +85,48 @@ func TestTheSumSurvivesJoinedWaitsAndAFullLog(t *testing.T) {
 	}
 }
 
-func TestI12WhichResultsAreTheClustersFault(t *testing.T) {
-	const run, never = 100 * time.Second, Unsuccessful + 1
+func TestI12AFailedReadIsAFaultAndAWaitIsNot(t *testing.T) {
+	const run = 100 * time.Second
 	for name, c := range map[string]struct {
-		event func(logged)
-		// from is the first End with a fault.
-		from End
+		event           func(logged)
+		fault, longWait bool
 		// lasts is set if later commands have the fault too.
 		lasts bool
 	}{
-		"nothing":     {func(logged) {}, never, false},
-		"short wait":  {func(l logged) { l.wait(4999 * time.Millisecond) }, never, false},
-		"5% of waits": {func(l logged) { l.wait(5001 * time.Millisecond) }, Unsuccessful, false},
-		"stall":       {func(l logged) { l.wait(10 * time.Second) }, Unsuccessful, false},
-		"failure":     {func(l logged) { l.Fail() }, Succeeded, false},
-		"end": {func(l logged) {
+		"nothing":     {event: func(logged) {}},
+		"short wait":  {event: func(l logged) { l.wait(4999 * time.Millisecond) }},
+		"5% of waits": {event: func(l logged) { l.wait(5001 * time.Millisecond) }, longWait: true},
+		"stall":       {event: func(l logged) { l.wait(10 * time.Second) }, longWait: true},
+		"failure":     {event: func(l logged) { l.Fail() }, fault: true},
+		"end": {event: func(l logged) {
 			l.file.Close()
 			l.server.Dismiss()
-		}, Succeeded, true},
-		"dismissal": {func(l logged) {
+		}, fault: true, lasts: true},
+		"dismissal": {event: func(l logged) {
 			l.server.Dismiss()
 			l.file.Close()
-		}, never, false},
+		}},
 	} {
 		withLog(t, func(t *testing.T, l logged) {
 			time.Sleep(time.Minute)
 			c.event(l)
 			time.Sleep(run - time.Since(l.began))
-			for end := range never {
-				if fault := l.since(l.began).Fault(end); (fault != "") != (end >= c.from) {
-					t.Errorf("%s: end %d has the fault %q", name, end, fault)
-				}
+			if r := l.since(l.began); (r.Fault() != "") != c.fault || (r.LongWait() != "") != c.longWait {
+				t.Errorf("%s: the fault is %q, and the long wait %q", name, r.Fault(), r.LongWait())
 			}
-			earlier := Examine(l.dir, l.began, l.began.Add(time.Second)).Fault(Unsuccessful)
-			later := l.since(time.Now().Add(-time.Second)).Fault(Unsuccessful)
-			if earlier != "" || (later != "") != c.lasts {
-				t.Errorf("%s: an earlier command has the fault %q, and a later one %q", name, earlier, later)
+			earlier := Examine(l.dir, l.began, l.began.Add(time.Second))
+			later := l.since(time.Now().Add(-time.Second))
+			if earlier.Fault()+earlier.LongWait()+later.LongWait() != "" || (later.Fault() != "") != c.lasts {
+				t.Errorf("%s: an earlier command has the report %+v, and a later one %+v", name, earlier, later)
 			}
 		})
 	}
 }
 
-func TestI12FirstReadsDoNotExplainAShortFailure(t *testing.T) {
+func TestI12FirstReadsAreNoLongWait(t *testing.T) {
 	for waited, want := range map[time.Duration]bool{300 * time.Millisecond: false, 899 * time.Millisecond: false, 900 * time.Millisecond: true} {
-		if fault := (Report{Waited: waited, period: 2 * time.Second}).Fault(Unsuccessful); (fault != "") != want {
-			t.Errorf("a wait of %v gives the fault %q", waited, fault)
+		if got := (Report{Waited: waited, period: 2 * time.Second}).LongWait(); (got != "") != want {
+			t.Errorf("a wait of %v is described as %q", waited, got)
 		}
 	}
 }

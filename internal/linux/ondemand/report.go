@@ -11,9 +11,9 @@ import (
 const (
 	// stall is the wait for one read that can trip a timeout inside the task or in its client.
 	stall = 10 * time.Second
-	// waitShare divides a task's time into the wait from which its failure is the cluster's fault.
+	// waitShare divides a task's time into the wait that counts as long.
 	waitShare = 20
-	// minWait keeps the ordinary first reads from explaining the failure of a short task. It is a little
+	// minWait keeps the ordinary first reads of a short task from counting as long. It is a little
 	// less than the shortest usual timeout, which is a second.
 	minWait = 900 * time.Millisecond
 )
@@ -67,30 +67,23 @@ func report(data []byte, from, to int64) Report {
 		failed: overlaps(at(recordFailed)), stalled: overlaps(at(recordStalled)), ended: overlaps(at(recordEnded)), stopped: at(recordStopped).First != 0}
 }
 
-// End is how the period has ended for the task.
-type End int
-
-// The ends.
-const (
-	// Succeeded also stands for a task that still runs.
-	Succeeded End = iota
-	// Unsuccessful is for a task that has failed or was stopped. Any such end can come from a timeout in the task or in its client.
-	Unsuccessful
-)
-
-// Fault says why the result is the cluster's fault, or returns "".
-func (r Report) Fault(end End) string {
-	waitedLong := r.Waited >= max(minWait, r.period/waitShare)
+// Fault describes the evidence that a read has failed, or returns "".
+func (r Report) Fault() string {
 	switch {
 	case r.ended:
 		return "the process that served its image's files has ended on the runner"
 	case r.failed:
 		return "a file of its image could not be loaded from any runner or registry"
-	case end == Succeeded:
-		return ""
+	}
+	return ""
+}
+
+// LongWait describes a wait that could trip a timeout in the task or in its client, or returns "".
+func (r Report) LongWait() string {
+	switch {
 	case r.stopped:
 		return "the process that serves its image's files was suspended on the runner"
-	case r.stalled, waitedLong:
+	case r.stalled, r.Waited >= max(minWait, r.period/waitShare):
 		return fmt.Sprintf("it waited %.1f s of its %.1f s for files of its image", r.Waited.Seconds(), r.period.Seconds())
 	}
 	return ""

@@ -2976,7 +2976,10 @@ type Verdict struct {
 	// says nothing about the task, even if the exit code is 0. Empty from an older runner.
 	Owner string `protobuf:"bytes,13,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Why it ended, such as "exited", "timeout" or "drain". Each cause has one owner.
-	Cause         string `protobuf:"bytes,14,opt,name=cause,proto3" json:"cause,omitempty"`
+	Cause string `protobuf:"bytes,14,opt,name=cause,proto3" json:"cause,omitempty"`
+	// What the cluster did while the command ran, without evidence that it changed the result. The other
+	// fields are the same as without it. Each cause is listed once.
+	Suspicions    []*Suspicion `protobuf:"bytes,15,rep,name=suspicions,proto3" json:"suspicions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3109,6 +3112,76 @@ func (x *Verdict) GetCause() string {
 	return ""
 }
 
+func (x *Verdict) GetSuspicions() []*Suspicion {
+	if x != nil {
+		return x.Suspicions
+	}
+	return nil
+}
+
+// Suspicion annotates a result that the cluster may have affected. Unlike a fault, it never replaces the result.
+type Suspicion struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Such as "image_wait". These differ from the causes of ends.
+	Cause  string `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
+	Detail string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	// The end looks like a deadline: the command was killed or cut off, or exited with 124.
+	Deadline      bool `protobuf:"varint,3,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Suspicion) Reset() {
+	*x = Suspicion{}
+	mi := &file_skerry_v1_execution_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Suspicion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Suspicion) ProtoMessage() {}
+
+func (x *Suspicion) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_execution_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Suspicion.ProtoReflect.Descriptor instead.
+func (*Suspicion) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *Suspicion) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Suspicion) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *Suspicion) GetDeadline() bool {
+	if x != nil {
+		return x.Deadline
+	}
+	return false
+}
+
 // Output is the bounded text view of one stream; the log holds the raw bytes.
 type Output struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3128,7 +3201,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[32]
+	mi := &file_skerry_v1_execution_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3140,7 +3213,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[32]
+	mi := &file_skerry_v1_execution_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3153,7 +3226,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{32}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Output) GetText() string {
@@ -3222,7 +3295,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[33]
+	mi := &file_skerry_v1_execution_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3234,7 +3307,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[33]
+	mi := &file_skerry_v1_execution_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3247,7 +3320,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{33}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Usage) GetUserCpuUs() uint64 {
@@ -3311,7 +3384,7 @@ type Times struct {
 
 func (x *Times) Reset() {
 	*x = Times{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[34]
+	mi := &file_skerry_v1_execution_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3323,7 +3396,7 @@ func (x *Times) String() string {
 func (*Times) ProtoMessage() {}
 
 func (x *Times) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[34]
+	mi := &file_skerry_v1_execution_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3336,7 +3409,7 @@ func (x *Times) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Times.ProtoReflect.Descriptor instead.
 func (*Times) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{34}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Times) GetAccepted() *timestamppb.Timestamp {
@@ -3658,7 +3731,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x0fskills_artifact\x18) \x01(\tR\x0eskillsArtifact\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd7\x03\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12 \n" +
 	"\texit_code\x18\x02 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x16\n" +
@@ -3674,10 +3747,17 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\funknown_user\x18\v \x01(\tR\vunknownUser\x12#\n" +
 	"\runknown_group\x18\f \x01(\tR\funknownGroup\x12\x14\n" +
 	"\x05owner\x18\r \x01(\tR\x05owner\x12\x14\n" +
-	"\x05cause\x18\x0e \x01(\tR\x05causeB\f\n" +
+	"\x05cause\x18\x0e \x01(\tR\x05cause\x124\n" +
+	"\n" +
+	"suspicions\x18\x0f \x03(\v2\x14.skerry.v1.SuspicionR\n" +
+	"suspicionsB\f\n" +
 	"\n" +
 	"_exit_codeB\a\n" +
-	"\x05_rank\"\xc8\x01\n" +
+	"\x05_rank\"U\n" +
+	"\tSuspicion\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x16\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x1a\n" +
+	"\bdeadline\x18\x03 \x01(\bR\bdeadline\"\xc8\x01\n" +
 	"\x06Output\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x1f\n" +
 	"\vtotal_bytes\x18\x02 \x01(\x04R\n" +
@@ -3728,7 +3808,7 @@ func file_skerry_v1_execution_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_execution_proto_rawDescData
 }
 
-var file_skerry_v1_execution_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_skerry_v1_execution_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_skerry_v1_execution_proto_goTypes = []any{
 	(*RunOptions)(nil),                  // 0: skerry.v1.RunOptions
 	(*NetworkFilter)(nil),               // 1: skerry.v1.NetworkFilter
@@ -3762,18 +3842,19 @@ var file_skerry_v1_execution_proto_goTypes = []any{
 	(*WorkloadUse)(nil),                 // 29: skerry.v1.WorkloadUse
 	(*Command)(nil),                     // 30: skerry.v1.Command
 	(*Verdict)(nil),                     // 31: skerry.v1.Verdict
-	(*Output)(nil),                      // 32: skerry.v1.Output
-	(*Usage)(nil),                       // 33: skerry.v1.Usage
-	(*Times)(nil),                       // 34: skerry.v1.Times
-	nil,                                 // 35: skerry.v1.RunOptions.EnvEntry
-	nil,                                 // 36: skerry.v1.Command.EnvEntry
-	(*timestamppb.Timestamp)(nil),       // 37: google.protobuf.Timestamp
-	(*Changes)(nil),                     // 38: skerry.v1.Changes
-	(*Snapshot)(nil),                    // 39: skerry.v1.Snapshot
-	(*EnvironmentUse)(nil),              // 40: skerry.v1.EnvironmentUse
+	(*Suspicion)(nil),                   // 32: skerry.v1.Suspicion
+	(*Output)(nil),                      // 33: skerry.v1.Output
+	(*Usage)(nil),                       // 34: skerry.v1.Usage
+	(*Times)(nil),                       // 35: skerry.v1.Times
+	nil,                                 // 36: skerry.v1.RunOptions.EnvEntry
+	nil,                                 // 37: skerry.v1.Command.EnvEntry
+	(*timestamppb.Timestamp)(nil),       // 38: google.protobuf.Timestamp
+	(*Changes)(nil),                     // 39: skerry.v1.Changes
+	(*Snapshot)(nil),                    // 40: skerry.v1.Snapshot
+	(*EnvironmentUse)(nil),              // 41: skerry.v1.EnvironmentUse
 }
 var file_skerry_v1_execution_proto_depIdxs = []int32{
-	35, // 0: skerry.v1.RunOptions.env:type_name -> skerry.v1.RunOptions.EnvEntry
+	36, // 0: skerry.v1.RunOptions.env:type_name -> skerry.v1.RunOptions.EnvEntry
 	2,  // 1: skerry.v1.RunOptions.interactive:type_name -> skerry.v1.Interactive
 	1,  // 2: skerry.v1.RunOptions.network_filter:type_name -> skerry.v1.NetworkFilter
 	3,  // 3: skerry.v1.Interactive.terminal:type_name -> skerry.v1.TerminalOptions
@@ -3787,59 +3868,60 @@ var file_skerry_v1_execution_proto_depIdxs = []int32{
 	24, // 11: skerry.v1.FollowExecutionLogsResponse.records:type_name -> skerry.v1.LogRecord
 	25, // 12: skerry.v1.FollowExecutionLogsResponse.execution:type_name -> skerry.v1.Execution
 	25, // 13: skerry.v1.CancelExecutionResponse.execution:type_name -> skerry.v1.Execution
-	37, // 14: skerry.v1.LogRecord.time:type_name -> google.protobuf.Timestamp
+	38, // 14: skerry.v1.LogRecord.time:type_name -> google.protobuf.Timestamp
 	31, // 15: skerry.v1.Execution.verdict:type_name -> skerry.v1.Verdict
-	32, // 16: skerry.v1.Execution.stdout:type_name -> skerry.v1.Output
-	32, // 17: skerry.v1.Execution.stderr:type_name -> skerry.v1.Output
-	38, // 18: skerry.v1.Execution.changes:type_name -> skerry.v1.Changes
-	39, // 19: skerry.v1.Execution.snapshot:type_name -> skerry.v1.Snapshot
-	33, // 20: skerry.v1.Execution.usage:type_name -> skerry.v1.Usage
-	34, // 21: skerry.v1.Execution.times:type_name -> skerry.v1.Times
+	33, // 16: skerry.v1.Execution.stdout:type_name -> skerry.v1.Output
+	33, // 17: skerry.v1.Execution.stderr:type_name -> skerry.v1.Output
+	39, // 18: skerry.v1.Execution.changes:type_name -> skerry.v1.Changes
+	40, // 19: skerry.v1.Execution.snapshot:type_name -> skerry.v1.Snapshot
+	34, // 20: skerry.v1.Execution.usage:type_name -> skerry.v1.Usage
+	35, // 21: skerry.v1.Execution.times:type_name -> skerry.v1.Times
 	30, // 22: skerry.v1.Execution.command:type_name -> skerry.v1.Command
-	40, // 23: skerry.v1.Execution.environment:type_name -> skerry.v1.EnvironmentUse
+	41, // 23: skerry.v1.Execution.environment:type_name -> skerry.v1.EnvironmentUse
 	28, // 24: skerry.v1.Execution.devices:type_name -> skerry.v1.DeviceUse
 	29, // 25: skerry.v1.Execution.workload:type_name -> skerry.v1.WorkloadUse
-	39, // 26: skerry.v1.Execution.checkpoint:type_name -> skerry.v1.Snapshot
+	40, // 26: skerry.v1.Execution.checkpoint:type_name -> skerry.v1.Snapshot
 	26, // 27: skerry.v1.Execution.ranks:type_name -> skerry.v1.Rank
 	27, // 28: skerry.v1.Execution.rank_of:type_name -> skerry.v1.RankOf
 	31, // 29: skerry.v1.Rank.verdict:type_name -> skerry.v1.Verdict
 	28, // 30: skerry.v1.Rank.devices:type_name -> skerry.v1.DeviceUse
-	33, // 31: skerry.v1.Rank.usage:type_name -> skerry.v1.Usage
-	37, // 32: skerry.v1.Rank.started:type_name -> google.protobuf.Timestamp
-	37, // 33: skerry.v1.Rank.ended:type_name -> google.protobuf.Timestamp
-	38, // 34: skerry.v1.Rank.changes:type_name -> skerry.v1.Changes
-	37, // 35: skerry.v1.Rank.branch_expires:type_name -> google.protobuf.Timestamp
+	34, // 31: skerry.v1.Rank.usage:type_name -> skerry.v1.Usage
+	38, // 32: skerry.v1.Rank.started:type_name -> google.protobuf.Timestamp
+	38, // 33: skerry.v1.Rank.ended:type_name -> google.protobuf.Timestamp
+	39, // 34: skerry.v1.Rank.changes:type_name -> skerry.v1.Changes
+	38, // 35: skerry.v1.Rank.branch_expires:type_name -> google.protobuf.Timestamp
 	1,  // 36: skerry.v1.Command.network_filter:type_name -> skerry.v1.NetworkFilter
-	36, // 37: skerry.v1.Command.env:type_name -> skerry.v1.Command.EnvEntry
-	37, // 38: skerry.v1.Times.accepted:type_name -> google.protobuf.Timestamp
-	37, // 39: skerry.v1.Times.started:type_name -> google.protobuf.Timestamp
-	37, // 40: skerry.v1.Times.ended:type_name -> google.protobuf.Timestamp
-	37, // 41: skerry.v1.Times.committed:type_name -> google.protobuf.Timestamp
-	4,  // 42: skerry.v1.ExecutionService.RunShell:input_type -> skerry.v1.RunShellRequest
-	6,  // 43: skerry.v1.ExecutionService.RunCommand:input_type -> skerry.v1.RunCommandRequest
-	8,  // 44: skerry.v1.ExecutionService.GetExecution:input_type -> skerry.v1.GetExecutionRequest
-	10, // 45: skerry.v1.ExecutionService.ListExecutions:input_type -> skerry.v1.ListExecutionsRequest
-	12, // 46: skerry.v1.ExecutionService.ReadExecutionLogs:input_type -> skerry.v1.ReadExecutionLogsRequest
-	14, // 47: skerry.v1.ExecutionService.FollowExecutionLogs:input_type -> skerry.v1.FollowExecutionLogsRequest
-	16, // 48: skerry.v1.ExecutionService.CancelExecution:input_type -> skerry.v1.CancelExecutionRequest
-	18, // 49: skerry.v1.ExecutionService.WriteInput:input_type -> skerry.v1.WriteInputRequest
-	20, // 50: skerry.v1.ExecutionService.ResizeTerminal:input_type -> skerry.v1.ResizeTerminalRequest
-	22, // 51: skerry.v1.ExecutionService.PortForward:input_type -> skerry.v1.PortForwardRequest
-	5,  // 52: skerry.v1.ExecutionService.RunShell:output_type -> skerry.v1.RunShellResponse
-	7,  // 53: skerry.v1.ExecutionService.RunCommand:output_type -> skerry.v1.RunCommandResponse
-	9,  // 54: skerry.v1.ExecutionService.GetExecution:output_type -> skerry.v1.GetExecutionResponse
-	11, // 55: skerry.v1.ExecutionService.ListExecutions:output_type -> skerry.v1.ListExecutionsResponse
-	13, // 56: skerry.v1.ExecutionService.ReadExecutionLogs:output_type -> skerry.v1.ReadExecutionLogsResponse
-	15, // 57: skerry.v1.ExecutionService.FollowExecutionLogs:output_type -> skerry.v1.FollowExecutionLogsResponse
-	17, // 58: skerry.v1.ExecutionService.CancelExecution:output_type -> skerry.v1.CancelExecutionResponse
-	19, // 59: skerry.v1.ExecutionService.WriteInput:output_type -> skerry.v1.WriteInputResponse
-	21, // 60: skerry.v1.ExecutionService.ResizeTerminal:output_type -> skerry.v1.ResizeTerminalResponse
-	23, // 61: skerry.v1.ExecutionService.PortForward:output_type -> skerry.v1.PortForwardResponse
-	52, // [52:62] is the sub-list for method output_type
-	42, // [42:52] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	37, // 37: skerry.v1.Command.env:type_name -> skerry.v1.Command.EnvEntry
+	32, // 38: skerry.v1.Verdict.suspicions:type_name -> skerry.v1.Suspicion
+	38, // 39: skerry.v1.Times.accepted:type_name -> google.protobuf.Timestamp
+	38, // 40: skerry.v1.Times.started:type_name -> google.protobuf.Timestamp
+	38, // 41: skerry.v1.Times.ended:type_name -> google.protobuf.Timestamp
+	38, // 42: skerry.v1.Times.committed:type_name -> google.protobuf.Timestamp
+	4,  // 43: skerry.v1.ExecutionService.RunShell:input_type -> skerry.v1.RunShellRequest
+	6,  // 44: skerry.v1.ExecutionService.RunCommand:input_type -> skerry.v1.RunCommandRequest
+	8,  // 45: skerry.v1.ExecutionService.GetExecution:input_type -> skerry.v1.GetExecutionRequest
+	10, // 46: skerry.v1.ExecutionService.ListExecutions:input_type -> skerry.v1.ListExecutionsRequest
+	12, // 47: skerry.v1.ExecutionService.ReadExecutionLogs:input_type -> skerry.v1.ReadExecutionLogsRequest
+	14, // 48: skerry.v1.ExecutionService.FollowExecutionLogs:input_type -> skerry.v1.FollowExecutionLogsRequest
+	16, // 49: skerry.v1.ExecutionService.CancelExecution:input_type -> skerry.v1.CancelExecutionRequest
+	18, // 50: skerry.v1.ExecutionService.WriteInput:input_type -> skerry.v1.WriteInputRequest
+	20, // 51: skerry.v1.ExecutionService.ResizeTerminal:input_type -> skerry.v1.ResizeTerminalRequest
+	22, // 52: skerry.v1.ExecutionService.PortForward:input_type -> skerry.v1.PortForwardRequest
+	5,  // 53: skerry.v1.ExecutionService.RunShell:output_type -> skerry.v1.RunShellResponse
+	7,  // 54: skerry.v1.ExecutionService.RunCommand:output_type -> skerry.v1.RunCommandResponse
+	9,  // 55: skerry.v1.ExecutionService.GetExecution:output_type -> skerry.v1.GetExecutionResponse
+	11, // 56: skerry.v1.ExecutionService.ListExecutions:output_type -> skerry.v1.ListExecutionsResponse
+	13, // 57: skerry.v1.ExecutionService.ReadExecutionLogs:output_type -> skerry.v1.ReadExecutionLogsResponse
+	15, // 58: skerry.v1.ExecutionService.FollowExecutionLogs:output_type -> skerry.v1.FollowExecutionLogsResponse
+	17, // 59: skerry.v1.ExecutionService.CancelExecution:output_type -> skerry.v1.CancelExecutionResponse
+	19, // 60: skerry.v1.ExecutionService.WriteInput:output_type -> skerry.v1.WriteInputResponse
+	21, // 61: skerry.v1.ExecutionService.ResizeTerminal:output_type -> skerry.v1.ResizeTerminalResponse
+	23, // 62: skerry.v1.ExecutionService.PortForward:output_type -> skerry.v1.PortForwardResponse
+	53, // [53:63] is the sub-list for method output_type
+	43, // [43:53] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_execution_proto_init() }
@@ -3861,7 +3943,7 @@ func file_skerry_v1_execution_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_execution_proto_rawDesc), len(file_skerry_v1_execution_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -923,6 +923,8 @@ type Instance struct {
 	EmulatedTimeouts uint32 `protobuf:"varint,61,opt,name=emulated_timeouts,json=emulatedTimeouts,proto3" json:"emulated_timeouts,omitempty"`
 	// With emulated: how many others were cancelled, terminated or killed, as by a client's own timeout.
 	EmulatedKills uint32 `protobuf:"varint,62,opt,name=emulated_kills,json=emulatedKills,proto3" json:"emulated_kills,omitempty"`
+	// Those of all its runs and commands. For each cause it has the first with a deadline, or else the first.
+	Suspicions    []*Suspicion `protobuf:"bytes,80,rep,name=suspicions,proto3" json:"suspicions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1228,6 +1230,13 @@ func (x *Instance) GetEmulatedKills() uint32 {
 		return x.EmulatedKills
 	}
 	return 0
+}
+
+func (x *Instance) GetSuspicions() []*Suspicion {
+	if x != nil {
+		return x.Suspicions
+	}
+	return nil
 }
 
 // InstanceFault says that an instance's results may not be its task's.
@@ -4202,7 +4211,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\bfailures\x18\x02 \x01(\rR\bfailures\x12\x1b\n" +
 	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12\x16\n" +
 	"\x06output\x18\x04 \x01(\tR\x06output\x124\n" +
-	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xe2\f\n" +
+	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\x98\r\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -4250,7 +4259,10 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\rimage_wait_ms\x183 \x01(\x04R\vimageWaitMs\x12\x1a\n" +
 	"\bemulated\x18< \x01(\tR\bemulated\x12+\n" +
 	"\x11emulated_timeouts\x18= \x01(\rR\x10emulatedTimeouts\x12%\n" +
-	"\x0eemulated_kills\x18> \x01(\rR\remulatedKills\x1aB\n" +
+	"\x0eemulated_kills\x18> \x01(\rR\remulatedKills\x124\n" +
+	"\n" +
+	"suspicions\x18P \x03(\v2\x14.skerry.v1.SuspicionR\n" +
+	"suspicions\x1aB\n" +
 	"\x14MountedImageIdsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
@@ -4608,8 +4620,9 @@ var file_skerry_v1_instance_proto_goTypes = []any{
 	(*HealthCheck)(nil),                  // 55: skerry.v1.HealthCheck
 	(*Interactive)(nil),                  // 56: skerry.v1.Interactive
 	(*timestamppb.Timestamp)(nil),        // 57: google.protobuf.Timestamp
-	(*ImageConfig)(nil),                  // 58: skerry.v1.ImageConfig
-	(*Image)(nil),                        // 59: skerry.v1.Image
+	(*Suspicion)(nil),                    // 58: skerry.v1.Suspicion
+	(*ImageConfig)(nil),                  // 59: skerry.v1.ImageConfig
+	(*Image)(nil),                        // 60: skerry.v1.Image
 }
 var file_skerry_v1_instance_proto_depIdxs = []int32{
 	46, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
@@ -4633,73 +4646,74 @@ var file_skerry_v1_instance_proto_depIdxs = []int32{
 	14, // 18: skerry.v1.Instance.usage:type_name -> skerry.v1.InstanceUsage
 	57, // 19: skerry.v1.Instance.pilot_ends:type_name -> google.protobuf.Timestamp
 	49, // 20: skerry.v1.Instance.unenforced:type_name -> skerry.v1.Instance.UnenforcedEntry
-	57, // 21: skerry.v1.InstanceFault.time:type_name -> google.protobuf.Timestamp
-	0,  // 22: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
-	5,  // 23: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
-	50, // 24: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
-	5,  // 25: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
-	5,  // 26: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
-	14, // 27: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
-	54, // 28: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
-	17, // 29: skerry.v1.UpdateInstanceRequest.network:type_name -> skerry.v1.InstanceNetwork
-	16, // 30: skerry.v1.UpdateInstanceRequest.limits:type_name -> skerry.v1.InstanceLimits
-	5,  // 31: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 32: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 33: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 34: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
-	58, // 35: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
-	59, // 36: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
-	51, // 37: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
-	5,  // 38: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
-	59, // 39: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
-	57, // 40: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
-	52, // 41: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
-	31, // 42: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
-	31, // 43: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
-	31, // 44: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
-	35, // 45: skerry.v1.DownloadInstanceFileRequest.copy:type_name -> skerry.v1.CopyQuery
-	53, // 46: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	37, // 47: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
-	31, // 48: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
-	45, // 49: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
-	31, // 50: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
-	8,  // 51: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
-	10, // 52: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
-	12, // 53: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
-	15, // 54: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
-	19, // 55: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
-	21, // 56: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
-	23, // 57: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
-	25, // 58: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
-	27, // 59: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
-	29, // 60: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
-	32, // 61: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
-	34, // 62: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
-	37, // 63: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
-	39, // 64: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
-	41, // 65: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
-	43, // 66: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
-	9,  // 67: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
-	11, // 68: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
-	13, // 69: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
-	18, // 70: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
-	20, // 71: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
-	22, // 72: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
-	24, // 73: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
-	26, // 74: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
-	28, // 75: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
-	30, // 76: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
-	33, // 77: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
-	36, // 78: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
-	38, // 79: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
-	40, // 80: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
-	42, // 81: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
-	44, // 82: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
-	67, // [67:83] is the sub-list for method output_type
-	51, // [51:67] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	58, // 21: skerry.v1.Instance.suspicions:type_name -> skerry.v1.Suspicion
+	57, // 22: skerry.v1.InstanceFault.time:type_name -> google.protobuf.Timestamp
+	0,  // 23: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
+	5,  // 24: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
+	50, // 25: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
+	5,  // 26: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
+	5,  // 27: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
+	14, // 28: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
+	54, // 29: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
+	17, // 30: skerry.v1.UpdateInstanceRequest.network:type_name -> skerry.v1.InstanceNetwork
+	16, // 31: skerry.v1.UpdateInstanceRequest.limits:type_name -> skerry.v1.InstanceLimits
+	5,  // 32: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 33: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 34: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 35: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
+	59, // 36: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
+	60, // 37: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
+	51, // 38: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
+	5,  // 39: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
+	60, // 40: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
+	57, // 41: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
+	52, // 42: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
+	31, // 43: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
+	31, // 44: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
+	31, // 45: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
+	35, // 46: skerry.v1.DownloadInstanceFileRequest.copy:type_name -> skerry.v1.CopyQuery
+	53, // 47: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	37, // 48: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
+	31, // 49: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
+	45, // 50: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
+	31, // 51: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
+	8,  // 52: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
+	10, // 53: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
+	12, // 54: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
+	15, // 55: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
+	19, // 56: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
+	21, // 57: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
+	23, // 58: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
+	25, // 59: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
+	27, // 60: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
+	29, // 61: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
+	32, // 62: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
+	34, // 63: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
+	37, // 64: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
+	39, // 65: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
+	41, // 66: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
+	43, // 67: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
+	9,  // 68: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
+	11, // 69: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
+	13, // 70: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
+	18, // 71: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
+	20, // 72: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
+	22, // 73: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
+	24, // 74: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
+	26, // 75: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
+	28, // 76: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
+	30, // 77: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
+	33, // 78: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
+	36, // 79: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
+	38, // 80: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
+	40, // 81: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
+	42, // 82: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
+	44, // 83: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
+	68, // [68:84] is the sub-list for method output_type
+	52, // [52:68] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instance_proto_init() }

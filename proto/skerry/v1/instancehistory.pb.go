@@ -51,10 +51,11 @@ type InstanceRecord struct {
 	// Another instance took the place of this failed start. Lists leave it out.
 	Replaced bool `protobuf:"varint,18,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	// The end is assumed, because the runner is down. The runner's own record replaces it if the runner returns.
-	Assumed          bool   `protobuf:"varint,19,opt,name=assumed,proto3" json:"assumed,omitempty"`
-	Emulated         string `protobuf:"bytes,60,opt,name=emulated,proto3" json:"emulated,omitempty"`
-	EmulatedTimeouts uint32 `protobuf:"varint,61,opt,name=emulated_timeouts,json=emulatedTimeouts,proto3" json:"emulated_timeouts,omitempty"`
-	EmulatedKills    uint32 `protobuf:"varint,62,opt,name=emulated_kills,json=emulatedKills,proto3" json:"emulated_kills,omitempty"`
+	Assumed          bool         `protobuf:"varint,19,opt,name=assumed,proto3" json:"assumed,omitempty"`
+	Emulated         string       `protobuf:"bytes,60,opt,name=emulated,proto3" json:"emulated,omitempty"`
+	EmulatedTimeouts uint32       `protobuf:"varint,61,opt,name=emulated_timeouts,json=emulatedTimeouts,proto3" json:"emulated_timeouts,omitempty"`
+	EmulatedKills    uint32       `protobuf:"varint,62,opt,name=emulated_kills,json=emulatedKills,proto3" json:"emulated_kills,omitempty"`
+	Suspicions       []*Suspicion `protobuf:"bytes,80,rep,name=suspicions,proto3" json:"suspicions,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -243,6 +244,13 @@ func (x *InstanceRecord) GetEmulatedKills() uint32 {
 	return 0
 }
 
+func (x *InstanceRecord) GetSuspicions() []*Suspicion {
+	if x != nil {
+		return x.Suspicions
+	}
+	return nil
+}
+
 type ListInstanceHistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only records that have all of these labels.
@@ -261,7 +269,9 @@ type ListInstanceHistoryRequest struct {
 	// Only this instance.
 	InstanceId string `protobuf:"bytes,8,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
 	// Only instances that were emulated.
-	OnlyEmulated  bool `protobuf:"varint,60,opt,name=only_emulated,json=onlyEmulated,proto3" json:"only_emulated,omitempty"`
+	OnlyEmulated bool `protobuf:"varint,60,opt,name=only_emulated,json=onlyEmulated,proto3" json:"only_emulated,omitempty"`
+	// Only instances that have a suspicion and no fault. With only_faults, the list has both kinds.
+	OnlySuspected bool `protobuf:"varint,80,opt,name=only_suspected,json=onlySuspected,proto3" json:"only_suspected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -359,6 +369,13 @@ func (x *ListInstanceHistoryRequest) GetOnlyEmulated() bool {
 	return false
 }
 
+func (x *ListInstanceHistoryRequest) GetOnlySuspected() bool {
+	if x != nil {
+		return x.OnlySuspected
+	}
+	return false
+}
+
 type ListInstanceHistoryResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Records       []*InstanceRecord      `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
@@ -375,8 +392,11 @@ type ListInstanceHistoryResponse struct {
 	Emulated         uint32 `protobuf:"varint,60,opt,name=emulated,proto3" json:"emulated,omitempty"`
 	EmulatedTimeouts uint32 `protobuf:"varint,61,opt,name=emulated_timeouts,json=emulatedTimeouts,proto3" json:"emulated_timeouts,omitempty"`
 	EmulatedKills    uint32 `protobuf:"varint,62,opt,name=emulated_kills,json=emulatedKills,proto3" json:"emulated_kills,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// On the first page: how many of total have a suspicion and no fault, and how many of those have one with a deadline.
+	Suspected          uint32 `protobuf:"varint,80,opt,name=suspected,proto3" json:"suspected,omitempty"`
+	SuspectedDeadlines uint32 `protobuf:"varint,81,opt,name=suspected_deadlines,json=suspectedDeadlines,proto3" json:"suspected_deadlines,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ListInstanceHistoryResponse) Reset() {
@@ -468,6 +488,20 @@ func (x *ListInstanceHistoryResponse) GetEmulatedTimeouts() uint32 {
 func (x *ListInstanceHistoryResponse) GetEmulatedKills() uint32 {
 	if x != nil {
 		return x.EmulatedKills
+	}
+	return 0
+}
+
+func (x *ListInstanceHistoryResponse) GetSuspected() uint32 {
+	if x != nil {
+		return x.Suspected
+	}
+	return 0
+}
+
+func (x *ListInstanceHistoryResponse) GetSuspectedDeadlines() uint32 {
+	if x != nil {
+		return x.SuspectedDeadlines
 	}
 	return 0
 }
@@ -891,7 +925,7 @@ var File_skerry_v1_instancehistory_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instancehistory_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/v1/instancehistory.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/instance.proto\x1a\x14skerry/v1/rule.proto\"\xe1\x06\n" +
+	"\x1fskerry/v1/instancehistory.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x18skerry/v1/instance.proto\x1a\x14skerry/v1/rule.proto\"\x97\a\n" +
 	"\x0eInstanceRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -916,12 +950,15 @@ const file_skerry_v1_instancehistory_proto_rawDesc = "" +
 	"\aassumed\x18\x13 \x01(\bR\aassumed\x12\x1a\n" +
 	"\bemulated\x18< \x01(\tR\bemulated\x12+\n" +
 	"\x11emulated_timeouts\x18= \x01(\rR\x10emulatedTimeouts\x12%\n" +
-	"\x0eemulated_kills\x18> \x01(\rR\remulatedKills\x1a9\n" +
+	"\x0eemulated_kills\x18> \x01(\rR\remulatedKills\x124\n" +
+	"\n" +
+	"suspicions\x18P \x03(\v2\x14.skerry.v1.SuspicionR\n" +
+	"suspicions\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_exit_code\"\xac\x03\n" +
+	"_exit_code\"\xd9\x03\n" +
 	"\x1aListInstanceHistoryRequest\x12I\n" +
 	"\x06labels\x18\x01 \x03(\v21.skerry.v1.ListInstanceHistoryRequest.LabelsEntryR\x06labels\x12\x1f\n" +
 	"\vonly_faults\x18\x02 \x01(\bR\n" +
@@ -934,10 +971,11 @@ const file_skerry_v1_instancehistory_proto_rawDesc = "" +
 	"page_token\x18\a \x01(\tR\tpageToken\x12\x1f\n" +
 	"\vinstance_id\x18\b \x01(\tR\n" +
 	"instanceId\x12)\n" +
-	"\ronly_emulated\x18< \x01(\bB\x04\xea\x84\x1c\x00R\fonlyEmulated\x1a9\n" +
+	"\ronly_emulated\x18< \x01(\bB\x04\xea\x84\x1c\x00R\fonlyEmulated\x12+\n" +
+	"\x0eonly_suspected\x18P \x01(\bB\x04\xea\x84\x1c\x00R\ronlySuspected\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd3\x03\n" +
 	"\x1bListInstanceHistoryResponse\x123\n" +
 	"\arecords\x18\x01 \x03(\v2\x19.skerry.v1.InstanceRecordR\arecords\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
@@ -948,7 +986,9 @@ const file_skerry_v1_instancehistory_proto_rawDesc = "" +
 	"kept_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tkeptSince\x12\x1a\n" +
 	"\bemulated\x18< \x01(\rR\bemulated\x12+\n" +
 	"\x11emulated_timeouts\x18= \x01(\rR\x10emulatedTimeouts\x12%\n" +
-	"\x0eemulated_kills\x18> \x01(\rR\remulatedKills\"\xb0\x02\n" +
+	"\x0eemulated_kills\x18> \x01(\rR\remulatedKills\x12\x1c\n" +
+	"\tsuspected\x18P \x01(\rR\tsuspected\x12/\n" +
+	"\x13suspected_deadlines\x18Q \x01(\rR\x12suspectedDeadlines\"\xb0\x02\n" +
 	"\x1aReportInstanceFaultRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12'\n" +
@@ -1017,6 +1057,7 @@ var file_skerry_v1_instancehistory_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),       // 14: google.protobuf.Timestamp
 	(*InstanceFault)(nil),               // 15: skerry.v1.InstanceFault
 	(*StartTimes)(nil),                  // 16: skerry.v1.StartTimes
+	(*Suspicion)(nil),                   // 17: skerry.v1.Suspicion
 }
 var file_skerry_v1_instancehistory_proto_depIdxs = []int32{
 	11, // 0: skerry.v1.InstanceRecord.labels:type_name -> skerry.v1.InstanceRecord.LabelsEntry
@@ -1025,30 +1066,31 @@ var file_skerry_v1_instancehistory_proto_depIdxs = []int32{
 	15, // 3: skerry.v1.InstanceRecord.fault:type_name -> skerry.v1.InstanceFault
 	16, // 4: skerry.v1.InstanceRecord.start_times:type_name -> skerry.v1.StartTimes
 	14, // 5: skerry.v1.InstanceRecord.changed:type_name -> google.protobuf.Timestamp
-	12, // 6: skerry.v1.ListInstanceHistoryRequest.labels:type_name -> skerry.v1.ListInstanceHistoryRequest.LabelsEntry
-	14, // 7: skerry.v1.ListInstanceHistoryRequest.since:type_name -> google.protobuf.Timestamp
-	0,  // 8: skerry.v1.ListInstanceHistoryResponse.records:type_name -> skerry.v1.InstanceRecord
-	14, // 9: skerry.v1.ListInstanceHistoryResponse.kept_since:type_name -> google.protobuf.Timestamp
-	13, // 10: skerry.v1.ReportInstanceFaultRequest.labels:type_name -> skerry.v1.ReportInstanceFaultRequest.LabelsEntry
-	0,  // 11: skerry.v1.HistoryPage.records:type_name -> skerry.v1.InstanceRecord
-	5,  // 12: skerry.v1.HistoryPage.next:type_name -> skerry.v1.HistoryCursor
-	5,  // 13: skerry.v1.ReadMemberHistoryRequest.after:type_name -> skerry.v1.HistoryCursor
-	6,  // 14: skerry.v1.ReadMemberHistoryResponse.page:type_name -> skerry.v1.HistoryPage
-	5,  // 15: skerry.v1.TakeInstanceRecordsRequest.after:type_name -> skerry.v1.HistoryCursor
-	6,  // 16: skerry.v1.TakeInstanceRecordsResponse.page:type_name -> skerry.v1.HistoryPage
-	1,  // 17: skerry.v1.InstanceHistoryService.ListInstanceHistory:input_type -> skerry.v1.ListInstanceHistoryRequest
-	3,  // 18: skerry.v1.InstanceHistoryService.ReportInstanceFault:input_type -> skerry.v1.ReportInstanceFaultRequest
-	7,  // 19: skerry.v1.MemberHistoryService.ReadMemberHistory:input_type -> skerry.v1.ReadMemberHistoryRequest
-	9,  // 20: skerry.v1.RunnerHistoryService.TakeInstanceRecords:input_type -> skerry.v1.TakeInstanceRecordsRequest
-	2,  // 21: skerry.v1.InstanceHistoryService.ListInstanceHistory:output_type -> skerry.v1.ListInstanceHistoryResponse
-	4,  // 22: skerry.v1.InstanceHistoryService.ReportInstanceFault:output_type -> skerry.v1.ReportInstanceFaultResponse
-	8,  // 23: skerry.v1.MemberHistoryService.ReadMemberHistory:output_type -> skerry.v1.ReadMemberHistoryResponse
-	10, // 24: skerry.v1.RunnerHistoryService.TakeInstanceRecords:output_type -> skerry.v1.TakeInstanceRecordsResponse
-	21, // [21:25] is the sub-list for method output_type
-	17, // [17:21] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	17, // 6: skerry.v1.InstanceRecord.suspicions:type_name -> skerry.v1.Suspicion
+	12, // 7: skerry.v1.ListInstanceHistoryRequest.labels:type_name -> skerry.v1.ListInstanceHistoryRequest.LabelsEntry
+	14, // 8: skerry.v1.ListInstanceHistoryRequest.since:type_name -> google.protobuf.Timestamp
+	0,  // 9: skerry.v1.ListInstanceHistoryResponse.records:type_name -> skerry.v1.InstanceRecord
+	14, // 10: skerry.v1.ListInstanceHistoryResponse.kept_since:type_name -> google.protobuf.Timestamp
+	13, // 11: skerry.v1.ReportInstanceFaultRequest.labels:type_name -> skerry.v1.ReportInstanceFaultRequest.LabelsEntry
+	0,  // 12: skerry.v1.HistoryPage.records:type_name -> skerry.v1.InstanceRecord
+	5,  // 13: skerry.v1.HistoryPage.next:type_name -> skerry.v1.HistoryCursor
+	5,  // 14: skerry.v1.ReadMemberHistoryRequest.after:type_name -> skerry.v1.HistoryCursor
+	6,  // 15: skerry.v1.ReadMemberHistoryResponse.page:type_name -> skerry.v1.HistoryPage
+	5,  // 16: skerry.v1.TakeInstanceRecordsRequest.after:type_name -> skerry.v1.HistoryCursor
+	6,  // 17: skerry.v1.TakeInstanceRecordsResponse.page:type_name -> skerry.v1.HistoryPage
+	1,  // 18: skerry.v1.InstanceHistoryService.ListInstanceHistory:input_type -> skerry.v1.ListInstanceHistoryRequest
+	3,  // 19: skerry.v1.InstanceHistoryService.ReportInstanceFault:input_type -> skerry.v1.ReportInstanceFaultRequest
+	7,  // 20: skerry.v1.MemberHistoryService.ReadMemberHistory:input_type -> skerry.v1.ReadMemberHistoryRequest
+	9,  // 21: skerry.v1.RunnerHistoryService.TakeInstanceRecords:input_type -> skerry.v1.TakeInstanceRecordsRequest
+	2,  // 22: skerry.v1.InstanceHistoryService.ListInstanceHistory:output_type -> skerry.v1.ListInstanceHistoryResponse
+	4,  // 23: skerry.v1.InstanceHistoryService.ReportInstanceFault:output_type -> skerry.v1.ReportInstanceFaultResponse
+	8,  // 24: skerry.v1.MemberHistoryService.ReadMemberHistory:output_type -> skerry.v1.ReadMemberHistoryResponse
+	10, // 25: skerry.v1.RunnerHistoryService.TakeInstanceRecords:output_type -> skerry.v1.TakeInstanceRecordsResponse
+	22, // [22:26] is the sub-list for method output_type
+	18, // [18:22] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instancehistory_proto_init() }
@@ -1056,6 +1098,7 @@ func file_skerry_v1_instancehistory_proto_init() {
 	if File_skerry_v1_instancehistory_proto != nil {
 		return
 	}
+	file_skerry_v1_execution_proto_init()
 	file_skerry_v1_instance_proto_init()
 	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_instancehistory_proto_msgTypes[0].OneofWrappers = []any{}

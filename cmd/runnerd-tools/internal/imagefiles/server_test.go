@@ -101,7 +101,7 @@ func (s *served) report() ondemand.Report {
 
 func (s *served) wantFault(part string) {
 	s.t.Helper()
-	if got := s.report().Fault(ondemand.Succeeded); !strings.Contains(got, part) || part == "" && got != "" {
+	if got := s.report().Fault(); !strings.Contains(got, part) || part == "" && got != "" {
 		s.t.Errorf("the fault is %q, want %q", got, part)
 	}
 }
@@ -233,7 +233,7 @@ func TestI12AnAbortedMountIsAFault(t *testing.T) {
 				defer wait()
 			}
 			must(t, os.WriteFile(fmt.Sprintf("%s/%d/abort", control, unix.Minor(st.Dev)), []byte("1"), 0))
-			waittest.Until(t, "the fault", func() bool { return s.report().Fault(ondemand.Succeeded) != "" })
+			waittest.Until(t, "the fault", func() bool { return s.report().Fault() != "" })
 		})
 	}
 }

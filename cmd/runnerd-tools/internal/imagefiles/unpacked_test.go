@@ -105,7 +105,7 @@ func (s site) see(o order) (seen sight) {
 	if err := cmd.Wait(); err != nil {
 		t.Fatalf("%v: %.2000s", err, &failure)
 	}
-	if fault := ondemand.Examine(s.dir, time.Unix(1, 0), time.Time{}).Fault(ondemand.Succeeded); fault != "" {
+	if fault := ondemand.Examine(s.dir, time.Unix(1, 0), time.Time{}).Fault(); fault != "" {
 		t.Error(fault)
 	}
 	must(t, gob.NewDecoder(&out).Decode(&seen))

@@ -128,6 +128,9 @@ func printExecution(a *app, e *skerryv1.Execution) error {
 	if wait := imageWaitText(e.GetUsage().GetImageWaitMs()); wait != "" {
 		rows = append(rows, []string{"image wait", wait})
 	}
+	if suspected := outcome.Suspicions(e.GetVerdict().GetSuspicions()); suspected != "" {
+		rows = append(rows, []string{"suspected", suspected})
+	}
 	if lost := notStored(e.GetSnapshot()); lost != "" {
 		rows = append(rows, []string{"not stored", lost})
 	}

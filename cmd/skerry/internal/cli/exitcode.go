@@ -28,6 +28,9 @@ func ended(a *app, e *skerryv1.Execution) error {
 	if hint := e.GetVerdict().GetHint(); hint != "" && !a.json {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(inCLITerms(hint)))
 	}
+	if late := outcome.Suspicions(ending.Deadlines(e.GetVerdict().GetSuspicions())); late != "" && !a.json {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(late))
+	}
 	if lost := notStored(e.GetSnapshot()); lost != "" && !a.json {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: the workspace's snapshot lacks %s\n", lost)
 	}

@@ -18,6 +18,7 @@ import (
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/api/outcome"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -118,7 +119,7 @@ func instanceRows(in *skerryv1.Instance, command string) [][]string {
 		{"command", command}, {"init", withInit}, {"main process", in.MainExecution}, {"exit code", instanceio.ExitText(in)}, {"health", instanceio.Health(in)}, {"last check", lastCheckText(in.Health)},
 		{"workspace", in.Workspace}, {"environment", s.GetEnvironmentId()}, {"volumes", strings.Join(s.GetVolumes(), ",")},
 		{"cpus", cpus}, {"memory", s.GetMemory()}, {"shm", s.GetShm()}, {"disk limit", s.GetDisk()}, {"disk used", display.Size(in.DiskBytes)},
-		{"emulated", instancerecord.EmulationText(in)},
+		{"suspected", outcome.Suspicions(in.Suspicions)}, {"emulated", instancerecord.EmulationText(in)},
 		{"not enforced", strings.Join(instancerecord.Unenforced(in), "; ")},
 		{"start took", instancerecord.StartText(in.StartTimes)}, {"image wait", imageWaitText(in.ImageWaitMs)},
 		{"created", display.Stamp(in.Created)}, {"started", display.Stamp(in.Started)}, {"stopped", display.Stamp(in.Stopped)}, {instanceio.ExpiryLabel(in), display.Stamp(in.Expires)},

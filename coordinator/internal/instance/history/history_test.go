@@ -155,3 +155,21 @@ func TestAPeerRefillsADamagedFile(t *testing.T) {
 	f.must(copyAll())
 	f.want(&request{OnlyFaults: true}, "1/501 7")
 }
+
+func TestI12SuspectedInstancesAreListedApartFromFaults(t *testing.T) {
+	f := newFixture(t)
+	waited, late := []*skerryv1.Suspicion{{Cause: ending.ImageWait}}, []*skerryv1.Suspicion{{Cause: ending.ImageWait, Deadline: true}}
+	f.must(f.put(&record{Id: "a"}, &record{Id: "b", Suspicions: waited}, &record{Id: "c", Suspicions: late, Fault: drained},
+		&record{Id: "d", Suspicions: late, Changed: at(1)}, &record{Id: "d", Suspicions: waited, Changed: at(2)},
+		&record{Id: "e", Labels: map[string]string{"k": deadlineLine}}))
+	f.want(&request{OnlyFaults: true}, "1/5 c")
+	f.want(&request{OnlySuspected: true}, "1/5 d b")
+	f.want(&request{OnlyFaults: true, OnlySuspected: true}, "1/5 d c b")
+	out := &skerryv1.ListInstanceHistoryResponse{}
+	f.must(f.db.read(t.Context(), func(table table) error {
+		return table.list(t.Context(), filterOf(auth.Identity{Subject: "ann"}, &request{}), &request{}, out)
+	}))
+	if out.Suspected != 2 || out.SuspectedDeadlines != 1 {
+		t.Errorf("want 2 suspected instances, and 1 with a deadline: %v", out)
+	}
+}

@@ -27,6 +27,7 @@ func merge(current, update *record) *record {
 	out.StartTimes = cmp.Or(out.StartTimes, older.StartTimes)
 	out.Emulated = cmp.Or(out.Emulated, older.Emulated)
 	out.EmulatedTimeouts, out.EmulatedKills = max(out.EmulatedTimeouts, older.EmulatedTimeouts), max(out.EmulatedKills, older.EmulatedKills)
+	out.Suspicions = ending.MergeSuspicions(out.Suspicions, older.Suspicions...)
 	if f := older.Fault; f != nil && (out.Fault == nil || f.Time.AsTime().Before(out.Fault.Time.AsTime())) {
 		out.Fault = f
 	}

@@ -42,7 +42,7 @@ func (c *Collector) observe(agent string, req, res proto.Message) {
 		now := c.Store.Now()
 		c.Recorder.add(agent, req.(*skerryv1.DeleteInstanceRequest).InstanceId, func(r *record) *record { return closed(r, now, ending.Requested, "it was deleted") })
 	case interface{ GetInstance() *skerryv1.Instance }:
-		if in := res.GetInstance(); in.GetStopped() != nil || in.GetFault() != nil {
+		if in := res.GetInstance(); in.GetStopped() != nil || in.GetFault() != nil || len(in.GetSuspicions()) > 0 {
 			c.note(in)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"strings"
 	"time"
 
 	"skerry.internal/coordinator/internal/access/auth"
@@ -38,7 +39,8 @@ func filterOf(caller auth.Identity, req *skerryv1.ListInstanceHistoryRequest) fi
 	f.andIf(req.Since != nil, "created >= ?", req.Since.AsTime().UnixMilli())
 	f.andIf(req.Runner != "", "? IN (runner, pool)", req.Runner)
 	for key, value := range req.Labels {
-		f.andIf(key == ending.LabelRun, "run = ? AND (hit OR NOT instr(labels, ?))", value, labelLine("build", "step")) // a run's builds are not its tasks
+		// A run's builds are not its tasks, so they count only if the cluster may have spoiled them.
+		f.andIf(key == ending.LabelRun, "run = ? AND (hit OR instr(labels, ?) OR NOT instr(labels, ?))", value, deadlineLine, labelLine("build", "step"))
 		f.andIf(true, "instr(labels, ?)", labelLine(key, value))
 	}
 	patterns, _ := json.Marshal(caller.Runners) // strings cannot fail
@@ -49,13 +51,15 @@ func filterOf(caller auth.Identity, req *skerryv1.ListInstanceHistoryRequest) fi
 func (t table) list(ctx context.Context, f filter, req *skerryv1.ListInstanceHistoryRequest, out *skerryv1.ListInstanceHistoryResponse) (err error) {
 	if req.PageToken == "" {
 		const withLine = ", count(*) FILTER (WHERE instr(labels, ?))"
-		query := "SELECT count(*), coalesce(sum(hit), 0)" + withLine + withLine + withLine + " FROM records WHERE " + f.sql
-		sums := []any{&out.Total, &out.Faults, &out.Emulated, &out.EmulatedTimeouts, &out.EmulatedKills}
-		if err := t.each(ctx, sums, func() {}, query, append([]any{emulatedLine, timeoutLine, killLine}, f.args...)...); err != nil {
+		lines := []any{emulatedLine, timeoutLine, killLine, suspectedLine, deadlineLine}
+		sums := []any{&out.Total, &out.Faults, &out.Emulated, &out.EmulatedTimeouts, &out.EmulatedKills, &out.Suspected, &out.SuspectedDeadlines}
+		query := "SELECT count(*), coalesce(sum(hit), 0)" + strings.Repeat(withLine, len(lines)) + " FROM records WHERE " + f.sql
+		if err := t.each(ctx, sums, func() {}, query, append(lines, f.args...)...); err != nil {
 			return err
 		}
 	}
-	f.andIf(req.OnlyFaults, "hit")
+	f.andIf(req.OnlyFaults && !req.OnlySuspected, "hit")
+	f.andIf(req.OnlySuspected, "(instr(labels, ?) OR (hit AND ?))", suspectedLine, req.OnlyFaults)
 	f.andIf(req.OnlyEmulated, "instr(labels, ?)", emulatedLine)
 	f.andIf(req.PageToken != "", "id < ?", req.PageToken)
 	limit := int(cmp.Or(req.Limit, defaultPage))

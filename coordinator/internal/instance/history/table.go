@@ -94,6 +94,7 @@ func (t table) put(ctx context.Context, r *record) error {
 		labels.WriteString(labelLine(key, value))
 	}
 	labels.WriteString(emulationLine(r))
+	labels.WriteString(suspicionLine(r))
 	stopped := sql.NullInt64{Int64: r.Stopped.AsTime().UnixMilli(), Valid: r.Stopped != nil}
 	return t.exec(ctx, "INSERT OR REPLACE INTO records VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", r.Id, r.Agent, r.Runner, r.Pool, r.IdempotencyKey,
 		r.Labels[ending.LabelRun], r.Created.AsTime().UnixMilli(), stopped, r.StartTimes != nil, faultOf(r) != nil, r.Replaced, labels.String(), body)
@@ -107,7 +108,21 @@ const (
 	emulatedLine = "\nemulated"
 	timeoutLine  = emulatedLine + " timeout"
 	killLine     = emulatedLine + " kill"
+
+	suspectedLine = "\nsuspected"
+	deadlineLine  = suspectedLine + " deadline"
 )
+
+// suspicionLine leaves out a record with a fault, so that no instance is counted twice.
+func suspicionLine(r *record) string {
+	switch {
+	case len(r.Suspicions) == 0, faultOf(r) != nil:
+		return ""
+	case len(ending.Deadlines(r.Suspicions)) > 0:
+		return deadlineLine
+	}
+	return suspectedLine
+}
 
 func emulationLine(r *record) string {
 	switch {

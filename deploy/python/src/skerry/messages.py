@@ -919,6 +919,18 @@ class DeleteEnvironmentResponse(Message):
     """DeleteEnvironmentResponse."""
 
 
+class Suspicion(Message):
+    """Suspicion annotates a result that the cluster may have affected. Unlike a fault, it never replaces the result."""
+
+    cause: str = ""
+    """Such as "image_wait". These differ from the causes of ends."""
+
+    detail: str = ""
+
+    deadline: bool = False
+    """The end looks like a deadline: the command was killed or cut off, or exited with 124."""
+
+
 class Verdict(Message):
     """Verdict says how an execution ended."""
 
@@ -967,6 +979,10 @@ class Verdict(Message):
 
     cause: str = ""
     """Why it ended, such as "exited", "timeout" or "drain". Each cause has one owner."""
+
+    suspicions: Sequence[Suspicion] = ()
+    """What the cluster did while the command ran, without evidence that it changed the result. The other
+    fields are the same as without it. Each cause is listed once."""
 
 
 class Output(Message):
@@ -2630,6 +2646,8 @@ class InstanceRecord(Message):
 
     emulated_kills: int = 0
 
+    suspicions: Sequence[Suspicion] = ()
+
 
 class ListInstanceHistoryResponse(Message):
     """ListInstanceHistoryResponse."""
@@ -2656,6 +2674,11 @@ class ListInstanceHistoryResponse(Message):
     emulated_timeouts: int = 0
 
     emulated_kills: int = 0
+
+    suspected: int = 0
+    """On the first page: how many of total have a suspicion and no fault, and how many of those have one with a deadline."""
+
+    suspected_deadlines: int = 0
 
 
 class ReportInstanceFaultResponse(Message):
@@ -3078,6 +3101,9 @@ class Instance(Message):
 
     emulated_kills: int = 0
     """With emulated: how many others were cancelled, terminated or killed, as by a client's own timeout."""
+
+    suspicions: Sequence[Suspicion] = ()
+    """Those of all its runs and commands. For each cause it has the first with a deadline, or else the first."""
 
 
 class StartInstanceResponse(Message):

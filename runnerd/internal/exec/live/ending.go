@@ -32,7 +32,7 @@ func (e Ending) SandboxHint() (string, bool) {
 	case e.Verdict.Cause == ending.HostMemory:
 		return "the runner ran out of memory; run it again, and set memory to what it needs, so that other work is killed first", true
 	case e.Verdict.Cause == ending.ImageUnavailable && kind != skerryv1.VerdictStartFailed:
-		return "files of its image came late or not at all; run it again, and if that fails too, check that a runner with the whole image is up", true
+		return "files of its image did not arrive; run it again, and if that fails too, check that a runner with the whole image is up", true
 	case kind == skerryv1.VerdictOOMKilled:
 		return "the command reached its memory limit; set memory to a larger size, if the runner allows it", true
 	case strings.Contains(e.Verdict.Detail, exitcause.MemoryLimitReached):

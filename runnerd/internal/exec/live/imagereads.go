@@ -17,17 +17,15 @@ func ReadsOf(m Mounts, x *Execution, exit supervisor.Exit, since time.Time) onde
 	return m.Reads(x, since, exit.Ended)
 }
 
-// MarkReads marks a verdict that waiting for the files of an image, or their loss, can explain.
-// stopped says that the command was asked to end, so that even exit code 0 is no success.
-func MarkReads(reads ondemand.Report, v *skerryv1.Verdict, stopped bool) {
-	if owner, _ := ending.OfVerdict(v); owner == ending.Cluster {
-		return
-	}
-	end := ondemand.Unsuccessful
-	if v.Kind == skerryv1.VerdictExited && v.GetExitCode() == 0 && !stopped {
-		end = ondemand.Succeeded
-	}
-	if detail := reads.Fault(end); detail != "" {
+// MarkReads gives a verdict to the cluster if a read of the image has failed. A long wait only annotates it.
+func MarkReads(reads ondemand.Report, v *skerryv1.Verdict) {
+	if detail := reads.Fault(); detail != "" && !hasFault(v) {
 		Fault{ending.ImageUnavailable, detail}.Mark(v)
 	}
+	ending.Suspect(v, ending.ImageWait, reads.LongWait())
+}
+
+func hasFault(v *skerryv1.Verdict) bool {
+	owner, _ := ending.OfVerdict(v)
+	return owner == ending.Cluster
 }

@@ -22,13 +22,14 @@ import (
 func (x *Instance) publish(before, r *instancestate.Record) {
 	same := before != nil && before.Status.State == r.Status.State && proto.Equal(before.Status.Fault, r.Status.Fault) &&
 		before.Status.EmulatedTimeouts == r.Status.EmulatedTimeouts && before.Status.EmulatedKills == r.Status.EmulatedKills
+	same = same && !ending.AddsSuspicion(before.Status.Suspicions, r.Status.Suspicions...)
 	if !same && !r.Stored() && !r.Main.FilesOnly {
 		x.m.History.Put(instancerecord.ForHistory(r.Status))
 	}
 }
 
 // Attribute gives a command that its instance's end has cut off the cause of that end. It marks the
-// instance if the cluster owns the verdict.
+// instance if the cluster owns the verdict, and passes it the verdict's suspicions.
 func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit, reads ondemand.Report, v *skerryv1.Verdict, main bool) {
 	x := m.get(id)
 	if x == nil {
@@ -44,8 +45,9 @@ func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit
 			live.Fault{Cause: fault.Cause, Detail: fault.Detail}.Mark(v)
 		}
 	}
-	x.markReads(exit, reads, v, main)
+	live.MarkReads(reads, v)
 	noteReads(x)
+	x.noteSuspicions(v, main)
 	if owner, cause := ending.OfVerdict(v); owner == ending.Cluster {
 		x.Note(instancestate.Fault{Cause: cause, Detail: v.Detail})
 	}

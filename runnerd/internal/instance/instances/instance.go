@@ -25,7 +25,6 @@ type Instance struct {
 	mounted   mountedWorkspace
 
 	forwards atomic.Int32
-	judged   judgedWaits
 
 	// busy is held during a request that takes several events.
 	busy chan struct{}

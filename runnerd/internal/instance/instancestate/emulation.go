@@ -2,7 +2,6 @@ package instancestate
 
 import (
 	"skerry.internal/internal/api/ending"
-	"skerry.internal/internal/api/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -21,7 +20,7 @@ func (e EmulatedCommandEnded) apply(t *transition) error {
 	v := e.Verdict
 	t.HadEmulatedCommand = t.HadEmulatedCommand || !e.Main
 	switch owner, cause := ending.OfVerdict(v); {
-	case cause == ending.Timeout, owner == ending.Task && v.GetExitCode() == instancerecord.TimeoutExitCode:
+	case cause == ending.Timeout, owner == ending.Task && v.GetExitCode() == ending.TimeoutExitCode:
 		t.Status.EmulatedTimeouts++
 	case owner == ending.Cluster, owner == ending.Limit:
 		return nil

@@ -63,6 +63,8 @@ var transitions = []struct {
 	{Reopened{}, ". . . . . . . . ."},
 	{EmulatedCommandEnded{Verdict: &skerryv1.Verdict{Kind: skerryv1.VerdictTimedOut}}, "save save save save save save save save ."},
 	{EmulatedCommandEnded{Verdict: &skerryv1.Verdict{Kind: skerryv1.VerdictExited}}, ". . . . . . . . ."},
+	{Suspected{{Cause: ending.ImageWait}}, "save save save save save save save save ."},
+	{CommandEnded{}, ". . . . . . . . ."},
 	{ImageWaited{Total: time.Second}, ". . . . . . . . ."},
 	{Launching{Execution: "ex"}, ". . . . . . . . ."},
 	{Spawning{}, "save . . . . . . . ."},

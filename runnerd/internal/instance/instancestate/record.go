@@ -60,6 +60,8 @@ type Record struct {
 	StoppedBy string `json:"stopped_by,omitempty"`
 	// HadEmulatedCommand is set once one other than the main process has ended. It is stored with the next change.
 	HadEmulatedCommand bool `json:"had_emulated_command,omitempty"`
+	// HadCommand is set once a command of the latest run, other than the main process, has ended.
+	HadCommand bool `json:"had_command,omitempty"`
 	// Deleting hides an instance whose files are being removed.
 	Deleting bool `json:"deleting,omitempty"`
 

@@ -67,6 +67,7 @@ func (t *transition) begin(proxyOnly, tier string) {
 	s.MainExecution, s.ExitCode, s.OomKilled, s.Health = "", nil, false, nil
 	s.EndOwner, s.EndCause, t.StoppedBy = "", "", ""
 	s.ImageWaitMs = 0
+	t.HadCommand = false
 	t.Preparing = true
 	t.Run.watch = stopwatch{since: t.now}
 	t.do(Boot)

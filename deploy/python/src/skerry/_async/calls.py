@@ -1908,6 +1908,7 @@ class InstanceHistoryService:
         page_token: str = "",
         instance_id: str = "",
         only_emulated: bool = False,
+        only_suspected: bool = False,
     ) -> m.ListInstanceHistoryResponse:
         """ListInstanceHistory lists the agent's records, newest first.
 
@@ -1919,6 +1920,7 @@ class InstanceHistoryService:
         limit: 1..1000; 0: 100.
         instance_id: Only this instance.
         only_emulated: Only instances that were emulated.
+        only_suspected: Only instances that have a suspicion and no fault. With only_faults, the list has both kinds.
         """
         return await self._link.call(
             "skerry.v1.InstanceHistoryService/ListInstanceHistory",
@@ -1932,6 +1934,7 @@ class InstanceHistoryService:
                 "pageToken": page_token or None,
                 "instanceId": instance_id or None,
                 "onlyEmulated": only_emulated or None,
+                "onlySuspected": only_suspected or None,
             },
             m.ListInstanceHistoryResponse,
         )
