@@ -45,7 +45,8 @@ type scenario interface {
 // scenarios has the features of each release, in the order of testdata/releases.
 // A release writes its own and those of all earlier releases. A function returns nil if the host cannot run its scenario.
 var scenarios = [][]func(*cluster) scenario{{populate}, {populateShared}, {populateMachines}, {populateServices, populateContainers},
-	{populateResults, populateMounts, populatePersonal}, {populateRestrictions, populateHostPorts, populateLoans}}
+	{populateResults, populateMounts, populatePersonal}, {populateRestrictions, populateHostPorts, populateLoans},
+	{populateReplicated, populateBackups, populateReimaged, populateAbandoned}}
 
 // firstWithGangs is the index of the first release that accepts hostNetwork.
 const firstWithGangs = 2
@@ -61,6 +62,9 @@ const firstWithAuthors = 5
 
 // firstWithSyncRecords2 is the index of the first release that writes version 2 of the sync records.
 const firstWithSyncRecords2 = 5
+
+// firstWithChains is the index of the first release with Raft command versions 10 to 12, and with chains in its recipes.
+const firstWithChains = 6
 
 func TestReleasedDataOpensWhole(t *testing.T) {
 	t.Parallel()
@@ -101,6 +105,10 @@ func checkUpgrade(c *cluster, writers []func(*cluster) scenario) {
 		return all
 	}
 	before := records()
+	if c.release >= firstWithChains {
+		c.stop()
+		c.wantReplicated()
+	}
 	c.upgrade(currentBinaries(c.t))
 	after := records()
 	for path, want := range before {

@@ -1,7 +1,9 @@
 package compat
 
 import (
+	"bufio"
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -69,3 +71,42 @@ func (s *personal) use() {
 
 // restore has nothing to do, because this is another cluster.
 func (*personal) restore() {}
+
+// abandoned is the cluster of a release's skerry up -- COMMAND, which was killed. Only the key
+// forCommand in up.json tells it from a cluster that is in use.
+type abandoned struct{ *personal }
+
+func populateAbandoned(c *cluster) scenario {
+	s := abandoned{&personal{cluster: c, home: c.t.TempDir()}}
+	c.t.Cleanup(func() { _ = s.own("down", "--force", "--dir", s.home+"/up").Run() }) // after a failure
+	up := s.own(s.upWith(`"$0" sh 'echo saved > note' && echo ready && cat`)...)
+	input, err := up.StdinPipe()
+	check(c.t, err)
+	printed, err := up.StdoutPipe()
+	check(c.t, err)
+	check(c.t, up.Start())
+	line, _ := bufio.NewReader(printed).ReadString('\n')
+	check(c.t, errors.Join(up.Process.Kill(), input.Close()))
+	_ = up.Wait() // it reports the signal
+
+	var state struct{ ForCommand bool }
+	check(c.t, json.Unmarshal([]byte(readFile(c.t, s.home+"/up/up.json")), &state))
+	if line != "ready\n" || !state.ForCommand {
+		c.t.Fatalf("the command printed %q, and up.json has %+v", line, state)
+	}
+	return s
+}
+
+// upWith returns the arguments that run a script with the cluster. $0 is skerry.
+func (s abandoned) upWith(script string) []string {
+	return []string{"up", "--dir", s.home + "/up", "--local", "--", "sh", "-c", script, filepath.Join(s.bin, "skerry")}
+}
+
+// records has none, because any use of the cluster would complete its shutdown.
+func (abandoned) records() map[string]any { return nil }
+
+func (s abandoned) use() {
+	if got := s.run(s.upWith(`"$0" sh 'cat note'`)...); got != "saved" {
+		s.t.Errorf("the next command printed %q", got)
+	}
+}

@@ -89,7 +89,11 @@ func (s *results) records() map[string]any {
 func (s *results) use() {
 	const same = "the bytes are the same"
 	s.expect(same, s.agent, "artifact", "rerun", "table", "--runner", "r2")
-	s.refused("an older runner made the recipe", s.agent, "artifact", "rerun", "table", "--from-sources")
+	if s.release < firstWithChains {
+		s.refused("an older runner made the recipe", s.agent, "artifact", "rerun", "table", "--from-sources")
+	} else {
+		s.expect(same, s.agent, "artifact", "rerun", "table", "--from-sources")
+	}
 	s.expect(same, s.colleague, "artifact", "rerun", "fit")
 	if out, err := s.command(s.colleague, "artifact", "recipe", "table").CombinedOutput(); err == nil && strings.Contains(string(out), "/factor") {
 		s.t.Errorf("a private recipe is shared: %s", out)
