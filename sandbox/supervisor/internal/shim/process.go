@@ -47,6 +47,8 @@ type process struct {
 
 	out   outcome
 	notes []string // for the verdict's detail
+	// killRequested is set when the daemon has asked for an end without a grace time.
+	killRequested bool
 }
 
 func newProcess(dir string) *process {

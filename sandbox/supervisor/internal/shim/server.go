@@ -149,6 +149,7 @@ func (s *server) takeInput(conn int, request []byte) []byte {
 
 func (s *server) answer(request string) []byte {
 	if reason, ok := strings.CutPrefix(request, wire.AskKill); ok {
+		s.p.killRequested = true
 		s.p.stop(wire.KindCancelled, reason)
 		s.p.kill()
 		return []byte(wire.SaidOK)

@@ -59,6 +59,9 @@ func (p *process) checkCancel() {
 
 // terminate has init send SIGTERM, and sets the time of the kill.
 func (p *process) terminate() {
+	if p.killRequested { // SIGTERM could run a handler, or end the command before SIGKILL does
+		return
+	}
 	order := byte(wire.MsgTerm)
 	if p.spec.MainFirst {
 		order = wire.MsgTermMain
