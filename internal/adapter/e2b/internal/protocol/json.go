@@ -14,7 +14,7 @@ import (
 	"skerry.internal/internal/format/decodelimit"
 )
 
-// maxMessage limits a JSON request.
+// maxMessage limits a request.
 const maxMessage = 8 << 20
 
 // Unmarshal refuses unknown fields, so that no feature is ignored. Empty data leaves v as it is.
@@ -75,7 +75,7 @@ func (h Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// codec serves Connect's JSON with plain structs. The SDKs use no other encoding.
+// codec serves Connect's JSON with plain structs.
 type codec string
 
 func (c codec) Name() string                     { return string(c) }
@@ -93,14 +93,14 @@ func Unary[Req, Res any](mux *http.ServeMux, procedure string, call func(ctx con
 			return nil, rpcError(ctx, err)
 		}
 		return connect.NewResponse(res), nil
-	}, options))
+	}, options, withProtobuf(procedure)))
 }
 
 // ServerStream is Unary for a procedure that sends several messages.
 func ServerStream[Req, Res any](mux *http.ServeMux, procedure string, call func(ctx context.Context, user string, req *Req, send func(*Res) error) error) {
 	mux.Handle(procedure, connect.NewServerStreamHandler(procedure, func(ctx context.Context, req *connect.Request[Req], out *connect.ServerStream[Res]) error {
 		return rpcError(ctx, call(ctx, RequestedUser(req.Header()), req.Msg, out.Send))
-	}, options))
+	}, options, withProtobuf(procedure)))
 }
 
 // ClientStream is Unary for a procedure that receives several messages and returns an empty one.
@@ -110,5 +110,5 @@ func ClientStream[Req any](mux *http.ServeMux, procedure string, call func(ctx c
 			return nil, rpcError(ctx, err)
 		}
 		return connect.NewResponse(&struct{}{}), nil
-	}, options))
+	}, options, withProtobuf(procedure)))
 }
