@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"errors"
 	"os"
 	"testing"
 	"time"
@@ -38,5 +39,29 @@ func TestTransferredFilesAreNewestAndKeepTheirOrder(t *testing.T) {
 			t.Errorf("%s has the time %v, which is not after %v", name, info.ModTime(), previous)
 		}
 		previous = info.ModTime()
+	}
+}
+
+func TestATransferDoesNotMakeAnOutdatedOutputCurrent(t *testing.T) {
+	c := newCluster(t)
+	b := c.runner("r1")
+	target := b.workspace(map[string]string{"Makefile": "d/total: data\n", "d/total": "same", "data": "newer"})
+	source := b.workspace(map[string]string{"d/note": "new", "d/total": "same"})
+	for file, second := range map[string]int64{source.Tree() + "/d/note": 1, source.Tree() + "/d/total": 2, target.Tree() + "/d/total": 2} {
+		if err := os.Chtimes(file, time.Time{}, time.Unix(second, 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, errSource := source.Commit(t.Context(), "execution:2")
+	_, errTarget := target.Commit(t.Context(), "execution:2")
+	if err := errors.Join(errSource, errTarget); err != nil {
+		t.Fatal(err)
+	}
+	if status := b.finish(c.spec(b, b, source, target, mapping("d", "d"))); status.State != skerryv1.StateCompleted {
+		t.Fatal(status)
+	}
+	info, err := os.Stat(target.Tree() + "/d/total")
+	if err != nil || info.ModTime().Unix() != 2 {
+		t.Errorf("the output was touched: %v, %v", info, err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/internal/base/filetime"
+	"skerry.internal/internal/format/makefile"
 )
 
 // renewRestored gives new times to the files that a restore of p from a snapshot has changed, unless the
@@ -16,24 +17,31 @@ func (w *Workspace) renewRestored(ctx context.Context, snapshot cas.Digest, p st
 		return nil
 	}
 	head := w.headView(ctx)
-	var files []filetime.File
+	var files, retimed []filetime.File
 	err := w.manager.store.Walk(ctx, snapshot, p, func(at string, x cas.Entry) error {
 		if x.Type == cas.TypeFile {
 			have, _ := head.entry(at)
-			changed := !same(have, x, false) || !have.MTime.Equal(x.MTime)
-			files = append(files, filetime.File{Path: at, Time: x.MTime, Changed: changed})
+			file := filetime.File{Path: at, Time: x.MTime, Changed: !same(have, x, false)}
+			files = append(files, file)
+			if !file.Changed && !have.MTime.Equal(x.MTime) {
+				retimed = append(retimed, file)
+			}
 		}
 		return nil
 	})
-	overtaken := filetime.Overtaken(files)
-	changed := slices.DeleteFunc(files, func(f filetime.File) bool { return !f.Changed })
-	if err != nil || len(changed) == 0 {
+	if err != nil {
 		return err
 	}
-	renewed := slices.Concat(changed, overtaken)
+	equal := makefile.Sources(w.Tree(), slices.Concat(retimed, filetime.Overtaken(files)))
+	changed := slices.DeleteFunc(files, func(f filetime.File) bool { return !f.Changed })
+	renewed := slices.Concat(changed, equal)
 	filetime.NewSchedule(renewed).Touch(w.Tree(), renewed)
+	if len(changed) == 0 {
+		return nil
+	}
 	oldest := slices.MinFunc(changed, func(a, b filetime.File) int { return a.Time.Compare(b.Time) })
 	sources, err := w.changedSources(ctx, head, snapshot, p, oldest)
+	sources = makefile.Sources(w.Tree(), sources)
 	filetime.NewSchedule(sources).Touch(w.Tree(), sources)
 	return err
 }

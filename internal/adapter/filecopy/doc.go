@@ -23,8 +23,7 @@
 // global ignore file. They never exclude a tracked file. In the workspace, only .gitignore files
 // count.
 //
-// Skerry does not know which files are a build's sources, so it prefers an unnecessary rebuild to an
-// outdated output. A sync assumes that a source is synced before its outputs are. Among files that were
-// first synced together, the older one is the possible source. The two machines' clocks need not agree,
-// except to decide which side changed a file later.
+// Times alone cannot tell a fixed source and a later, outdated output from an output and a later
+// source. A sync therefore asks package makefile which files may be outputs. Those stay older than
+// whatever rsync -a would make newer. The other files are sources, which a new time cannot harm.
 package filecopy

@@ -20,9 +20,6 @@ type intent struct {
 func (p *planner) intend(s step, result version) {
 	v := p.record.shared(s.path)
 	v.Pending = &intent{Result: result, Upload: p.upload}
-	if v.Since != 0 && result.Kind == "file" {
-		v.Pending.Result.Since = v.Since
-	}
 	if s.to != nil {
 		v.Pending.Replaced = s.to.modified.UnixNano()
 	}
@@ -48,9 +45,6 @@ func (p *planner) resolveIntents(ctx context.Context, local *Local, there *remot
 		}
 		if made {
 			p.record.adopt(at, v.Pending.Result)
-		}
-		if source := p.source.top.at(at); made && v.Pending.Upload == p.upload && source != nil && v.Since != 0 {
-			p.resumed = append(p.resumed, rankedTime{v.Since, source.modified})
 		}
 	}
 	return nil

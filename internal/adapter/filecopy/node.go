@@ -76,6 +76,23 @@ func (n *node) walkDirs(p string, visit func(p string)) {
 	}
 }
 
+// walkFiles visits the regular files below n, whose path is p, except those that are ignored or sensitive.
+func (n *node) walkFiles(p string, above scope, visit func(p string, file *node)) {
+	if !n.isDir() {
+		return
+	}
+	in := above.with(n)
+	for name, child := range n.children {
+		switch {
+		case in.sensitive(name, child), in.ignores(name, child.isDir()):
+		case child.mode.IsRegular():
+			visit(path.Join(p, name), child)
+		default:
+			child.walkFiles(path.Join(p, name), in.enter(name), visit)
+		}
+	}
+}
+
 func (n *node) isSpecial() bool {
 	return n != nil && n.mode.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0
 }

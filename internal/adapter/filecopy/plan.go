@@ -34,11 +34,10 @@ type planner struct {
 	// deletions has children before their parents, and copies has parents first. They have
 	// every candidate until settle has applied the rule.
 	deletions, copies []step
-	// unchanged and kept are the files of both sides that are not copied, because they are equal or because
-	// the destination has changed them. touches are those of them that get a new time.
-	unchanged, kept, touches []step
-	// resumed has the files that an interrupted copy in the same direction has already written.
-	resumed []rankedTime
+	// unchanged has the files that are equal on both sides.
+	unchanged []step
+	// touches has the destination's files that get a new time although they are not written.
+	touches []step
 	// ways has what is in the way of a copy, by its path.
 	ways map[string]way
 	// overwrites has the paths at which a step removes the destination's own change.

@@ -192,7 +192,7 @@ func (r receiver) unpack(data io.Reader, copies []step) error {
 
 // received returns what both sides have in common after a step.
 func (r receiver) received(c step) version {
-	v := c.from.version().since(r.timeOf(c.order))
+	v := c.from.version()
 	if v.exists() {
 		v.Snapshot = r.snapshot
 	}

@@ -21,6 +21,7 @@ const archiveNames = 16 << 20
 // push sends the last deletions with the first archive. Most runs need one call.
 func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) error {
 	deletions, copies, progress := p.deletions, oldestFirst(p.copies), s.progress(p.copies)
+	touches := oldestFirst(p.touches)
 	if p.dest.top == nil {
 		copies = append([]step{{path: ".", from: &node{mode: fs.ModeDir | 0o755}}}, copies...)
 	}
@@ -30,8 +31,8 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 		if len(deletions) == 0 {
 			u.copies, copies = batch(copies, len(to.path), archiveNames)
 		}
-		if len(deletions)+len(copies) == 0 {
-			u.touches = p.touches
+		if len(deletions) == 0 {
+			u.touches, touches = splitBefore(touches, copies)
 		}
 		packer := u.packer(local, to, !s.Overwrite)
 		packer.packed = func() {
@@ -59,13 +60,23 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 
 // oldestFirst keeps the order of the files' times across several archives, and if a copy is interrupted. Directories come before them.
 func oldestFirst(copies []step) []step {
-	age := func(s step) time.Time {
-		if s.from.isDir() {
-			return time.Time{}
-		}
-		return s.order
-	}
 	return slices.SortedStableFunc(slices.Values(copies), func(a, b step) int { return age(a).Compare(age(b)) })
+}
+
+func age(s step) time.Time {
+	if s.from.isDir() {
+		return time.Time{}
+	}
+	return s.order
+}
+
+// splitBefore splits off the touches that are older than the copies of later archives.
+func splitBefore(touches, later []step) (now, rest []step) {
+	if len(later) == 0 {
+		return touches, nil
+	}
+	n, _ := slices.BinarySearchFunc(touches, age(later[0]), func(s step, t time.Time) int { return s.order.Compare(t) })
+	return touches[:n], touches[n:]
 }
 
 // upload is the part of a push that one call makes.
@@ -111,7 +122,6 @@ func (p *planner) recordUpload(u upload, sent versions) {
 func (s step) uploaded(sent versions) version {
 	v := s.from.version()
 	if v.Kind == "file" {
-		v = v.since(s.from.modified)
 		v.Size, v.Content = sent[s.path].Size, sent[s.path].Content
 	}
 	return v

@@ -30,9 +30,6 @@ type version struct {
 	Executable bool
 	// Snapshot is the one from which it was downloaded. The user's own work has none, and so always gets a backup.
 	Snapshot string
-	// Since is the local modification time, in Unix nanoseconds, that the path had when the two sides
-	// first had a file there in common. It is 0 in the records of earlier releases.
-	Since int64
 	// Pending is set from before a copy changes the entry until its result is recorded.
 	Pending *intent
 }
@@ -166,9 +163,6 @@ func (r *record) agree(p string, v version) {
 	old := r.stored[key]
 	if old.same(v) && v.Snapshot == "" {
 		v.Snapshot = old.Snapshot
-	}
-	if old.Since != 0 && v.Kind == "file" {
-		v.Since = old.Since
 	}
 	if _, changed := r.changes[key]; changed || v != old {
 		r.changes[key] = v

@@ -128,11 +128,7 @@ func (p *planner) settleContent(s step) (_ step, goes bool) {
 	from, to, shared := s.from.version(), s.to.version(), p.record.shared(s.path)
 	s.keepsMode = !p.Revert && shared.Kind == "file" && from.Executable == shared.Executable
 	if !from.same(to) {
-		goes = p.allows(s.path, change{source: !from.same(shared), dest: !to.same(shared)})
-		if !goes {
-			p.kept = append(p.kept, s)
-		}
-		return s, goes
+		return s, p.allows(s.path, change{source: !from.same(shared), dest: !to.same(shared)})
 	}
 	sameMode := from.Kind != "file" || s.mode() == s.to.mode.Perm()
 	if !sameMode && (p.Overwrite || shared.Kind == "file") {
@@ -144,7 +140,7 @@ func (p *planner) settleContent(s step) (_ step, goes bool) {
 		p.report.Unchanged++
 	}
 	p.unchanged = append(p.unchanged, s)
-	p.record.agree(s.path, from.since(p.local(s).modified))
+	p.record.agree(s.path, from)
 	return s, false
 }
 

@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"path"
 	"strings"
-	"time"
 
 	"skerry.internal/internal/api/wspath"
 	"skerry.internal/proto/problem"
@@ -26,7 +25,7 @@ func (s Sync) PullFile(ctx context.Context, d *Download, dest *Local) (*Report, 
 		return nil, err
 	}
 	for _, c := range p.copies {
-		received := c.from.version().since(time.Now())
+		received := c.from.version()
 		p.intend(c, received)
 		_ = p.record.save(ctx) // finish tries again, and warns
 		if err := dest.save(ctx, c.mode(), c.to != nil, s.Backups, d.CopyTo); err != nil {
@@ -58,7 +57,7 @@ func (s Sync) PushFile(ctx context.Context, source *Local, dest string) (*Report
 			res, err = s.replaceFile(ctx, p, source, there)
 			return p.finish(ctx, there), res, err
 		}
-		p.intend(c, c.from.version().since(c.from.modified))
+		p.intend(c, c.from.version())
 		_ = p.record.save(ctx) // finish tries again, and warns
 		var sent version
 		if res, sent, err = s.sendFile(ctx, source, dest, c); err != nil {
@@ -135,7 +134,7 @@ func (s Sync) sendFile(ctx context.Context, source *Local, dest string, c step) 
 	}
 	sum := sha256.New()
 	res, err := Upload(ctx, s.API, header, io.TeeReader(Steady(f, source.Path), sum))
-	sent := c.from.version().since(c.from.modified)
+	sent := c.from.version()
 	sent.Size, sent.Content = int64(res.GetBytesWritten()), string(sum.Sum(nil))
 	return res, sent, err
 }

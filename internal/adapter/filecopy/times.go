@@ -1,153 +1,136 @@
 package filecopy
 
 import (
-	"cmp"
-	"math"
+	"maps"
+	"path"
 	"slices"
 	"time"
 
 	"skerry.internal/internal/base/filetime"
+	"skerry.internal/internal/format/makefile"
 )
 
-// neverShared is the rank of a file that the two sides have not had in common.
-const neverShared = math.MaxInt64
-
-// since returns v, first shared with this local modification time.
-func (v version) since(t time.Time) version {
-	if v.Kind == "file" {
-		v.Since = t.UnixNano()
-	}
-	return v
-}
-
-// local returns the step's entry on the client's machine.
-func (p *planner) local(s step) *node {
-	if p.upload {
-		return s.from
-	}
-	return s.to
-}
-
-// rank stands in for the dependencies, which Skerry does not know: a source exists before its
-// outputs do, and so has a lower rank.
-func (p *planner) rank(s step) int64 {
-	shared := p.record.shared(s.path)
-	switch {
-	case shared.Since != 0:
-		return shared.Since
-	case shared.Kind == "file" && p.local(s) != nil: // an earlier release has recorded it
-		return p.local(s).modified.UnixNano()
-	}
-	return neverShared
-}
-
-// planTimes orders the files in time. They normally keep the source's order. If a copied file may be
-// the output of an older version of a file that is not copied, that file gets a new time too, and
-// they are ordered by falling rank. Each output among them is then older than its sources.
-func (p *planner) planTimes() {
-	var files []*step
-	var shared, fresh []rankedTime
+// planTimes orders the files in time. Written files get the current time, in the source's order.
+// That is all, unless one of them may be an output. The destination's files that rsync -a would
+// leave newer than that output then get a new time too, so that they stay newer.
+func (p *planner) planTimes(local *Local) {
+	var written []*step
 	for i := range p.copies {
 		s := &p.copies[i]
 		s.order = s.from.modified
-		if !s.from.mode.IsRegular() {
-			continue
-		}
-		files = append(files, s)
-		if rank := p.rank(*s); rank != neverShared {
-			shared = append(shared, rankedTime{rank, s.order})
-		} else { // it is ranked by its time, so that an old data set is nobody's output
-			fresh = append(fresh, rankedTime{s.order.UnixNano(), s.order})
+		if s.from.mode.IsRegular() {
+			written = append(written, s)
 		}
 	}
-	p.touchKept(byRank(shared), len(fresh) > 0)
-	p.touchUnchanged(byRank(slices.Concat(shared, fresh)))
-	if len(p.touches) == 0 {
+	if len(written) == 0 {
 		return
 	}
+	targets := p.targets(local)
+	outputs := slices.DeleteFunc(slices.Clone(written), func(s *step) bool { return !targets.Match(s.path) })
+	if len(outputs) == 0 {
+		return
+	}
+	oldestOutput := slices.MinFunc(outputs, func(a, b *step) int { return a.order.Compare(b.order) }).order
+
+	var newestOwn time.Time
+	for _, s := range p.remainingFiles() {
+		isOwn := !s.from.version().same(s.to.version())
+		// The other side has built without this edit, whatever the clocks say.
+		editedSource := isOwn && s.from != nil && !targets.Match(s.path)
+		if !editedSource && !s.order.After(oldestOutput) {
+			continue
+		}
+		p.touches = append(p.touches, s)
+		if isOwn && s.order.After(newestOwn) {
+			newestOwn = s.order
+		}
+	}
+	if !newestOwn.IsZero() {
+		p.makeSourcesNewest(written, targets)
+		p.warnOfOlder(outputs, newestOwn, targets)
+	}
+}
+
+// remainingFiles returns the destination's files that are neither written, deleted nor ignored.
+// The order of each is the time that it would have after rsync -a.
+func (p *planner) remainingFiles() []step {
+	files := map[string]step{}
+	p.dest.top.walkFiles(".", p.dest.above, func(at string, n *node) {
+		files[at] = step{path: at, from: p.source.top.at(at), to: n, order: n.modified}
+	})
+	for _, s := range p.unchanged {
+		if s.to.mode.IsRegular() {
+			s.order = s.from.modified
+			files[s.path] = s
+		}
+	}
+	for _, s := range slices.Concat(p.copies, p.deletions) {
+		delete(files, s.path)
+	}
+	return slices.Collect(maps.Values(files))
+}
+
+// makeSourcesNewest is for a destination with changes of its own, which neither side's outputs
+// may be trusted to include. The sources keep their order among themselves.
+func (p *planner) makeSourcesNewest(written []*step, targets *makefile.Targets) {
+	files := slices.Clone(written)
 	for i := range p.touches {
 		files = append(files, &p.touches[i])
 	}
-	slices.SortFunc(files, func(a, b *step) int {
-		return cmp.Or(cmp.Compare(p.rank(*b), p.rank(*a)), a.from.modified.Compare(b.from.modified))
+	byOrder := func(a, b *step) int { return a.order.Compare(b.order) }
+	slices.SortFunc(files, byOrder)
+	newest := files[len(files)-1].order
+	for _, s := range files {
+		if !targets.Match(s.path) {
+			newest = newest.Add(time.Nanosecond)
+			s.order = newest
+		}
+	}
+}
+
+// warnOfOlder names the written files that stay older than a change of the destination, although they may be its sources.
+func (p *planner) warnOfOlder(outputs []*step, change time.Time, targets *makefile.Targets) {
+	var older []string
+	for _, s := range outputs {
+		if !s.order.After(change) {
+			older = append(older, s.path)
+		}
+	}
+	if targets.Vague() && len(older) > 0 {
+		p.report.Warnings = append(p.report.Warnings, "make may miss the copied files, because the destination has newer changes; touch those that are sources: "+firstNames(older))
+	}
+}
+
+// targets reads the build files that the destination has after the copy. Only those with the local content can be read.
+func (p *planner) targets(local *Local) *makefile.Targets {
+	isLocal := map[string]bool{}
+	note := func(at string, hasLocalContent bool) {
+		if slices.Contains(makefile.BuildFiles, path.Base(at)) {
+			isLocal[at] = hasLocalContent
+		}
+	}
+	p.dest.top.walkDirs(".", func(dir string) {
+		for _, name := range makefile.BuildFiles {
+			if p.dest.top.at(dir).child(name) != nil {
+				note(path.Join(dir, name), !p.upload)
+			}
+		}
 	})
-	for i, s := range files {
-		s.order = time.Unix(int64(i), 0)
-	}
-}
-
-// touchKept finds the destination's own changes that may be sources of the copied files. One that
-// is older than those of a higher rank is as likely their output, because a source can be added late.
-func (p *planner) touchKept(copied rankedTimes, copiesNewFiles bool) {
-	var doubtful []string
-	resumed := byRank(p.resumed)
-	for _, s := range p.kept {
-		if !s.to.mode.IsRegular() || p.rank(s) == neverShared {
-			continue
-		}
-		oldest, outranked := copied.oldestAbove(p.rank(s))
-		oldestResumed, outrankedByResumed := resumed.oldestAbove(p.rank(s))
-		switch {
-		case outranked && !s.to.modified.After(oldest):
-			doubtful = append(doubtful, s.path)
-		case outranked || copiesNewFiles:
-			p.touches = append(p.touches, s)
-		case outrankedByResumed && !s.to.modified.After(oldestResumed): // the interrupted copy could not warn
-			doubtful = append(doubtful, s.path)
-		}
-	}
-	hasBuildFile := slices.ContainsFunc(buildFiles, func(name string) bool { return p.dest.top.child(name) != nil })
-	if len(doubtful) > 0 && hasBuildFile {
-		p.report.Warnings = append(p.report.Warnings, "make may miss the destination's own changes, because the copied files are newer; touch those that are sources: "+firstNames(doubtful))
-	}
-}
-
-// buildFiles show that a project is built by comparing times.
-var buildFiles = []string{"Makefile", "makefile", "GNUmakefile", "Snakefile", "CMakeLists.txt"}
-
-// touchUnchanged finds the equal files that may be sources of a copied or touched file, and are newer than it.
-func (p *planner) touchUnchanged(copied rankedTimes) {
-	var kept []rankedTime
-	for _, s := range p.touches {
-		kept = append(kept, rankedTime{p.rank(s), s.to.modified})
-	}
-	touched := byRank(kept)
 	for _, s := range p.unchanged {
-		outdates := func(files rankedTimes, n *node) bool {
-			oldest, outranked := files.oldestAbove(p.rank(s))
-			return outranked && n.modified.After(oldest)
-		}
-		if s.to.mode.IsRegular() && (outdates(copied, s.from) || outdates(touched, s.to)) {
-			p.touches = append(p.touches, s)
-		}
+		note(s.path, true)
 	}
-}
-
-// rankedTimes has files by falling rank. Each has the oldest time of itself and those before it.
-type rankedTimes []rankedTime
-
-type rankedTime struct {
-	rank   int64
-	oldest time.Time
-}
-
-func byRank(files []rankedTime) rankedTimes {
-	all := slices.SortedFunc(slices.Values(files), func(a, b rankedTime) int { return cmp.Compare(b.rank, a.rank) })
-	for i := 1; i < len(all); i++ {
-		if all[i-1].oldest.Before(all[i].oldest) {
-			all[i].oldest = all[i-1].oldest
+	for _, s := range p.copies {
+		note(s.path, p.upload)
+	}
+	targets := &makefile.Targets{}
+	for _, at := range slices.Sorted(maps.Keys(isLocal)) {
+		if isLocal[at] {
+			targets.Read(local.dir, at)
+		} else {
+			targets.AddUnread(at)
 		}
 	}
-	return all
-}
-
-// oldestAbove returns the oldest time of the files that have a higher rank, if there are any.
-func (r rankedTimes) oldestAbove(rank int64) (time.Time, bool) {
-	above, _ := slices.BinarySearchFunc(r, rank, func(t rankedTime, rank int64) int { return cmp.Compare(rank, t.rank) })
-	if above == 0 {
-		return time.Time{}, false
-	}
-	return r[above-1].oldest, true
+	return targets
 }
 
 // touchLocal starts a download's schedule, and returns its At. The touches come before the copies,

@@ -61,8 +61,8 @@ func (s Schedule) Touch(dir string, files []File) {
 	}
 }
 
-// Overtaken returns the unchanged files that are newer than a changed one at the source. They need
-// new times too, or an outdated output would become newer than its unchanged source.
+// Overtaken returns the unchanged files that are newer than a changed one at the source. The sources
+// among them need new times too, or an outdated output would become newer than its unchanged source.
 func Overtaken(files []File) []File {
 	var oldest *File
 	for i, f := range files {
