@@ -179,12 +179,18 @@ func (e oldEntry) copyFile(store *os.Root, name string) error {
 }
 
 // keepOther is keep for an entry that tmp will replace, unless that is a directory or has the same content.
-func (b *Backups) keepOther(root *os.Root, name, tmp string) error {
+// A file with the same content passes its time on to tmp, so that an outdated build output stays outdated.
+func (b *Backups) keepOther(root *os.Root, name, tmp string) (changed bool, _ error) {
 	old, err := root.Lstat(name)
-	if err == nil && (old.IsDir() || sameContent(root, name, tmp, old)) {
-		return nil
+	switch {
+	case err == nil && old.IsDir():
+		return true, nil
+	case err != nil || !sameContent(root, name, tmp, old):
+		return true, b.keep(root, name)
+	case old.Mode().IsRegular():
+		_ = root.Chtimes(tmp, time.Time{}, old.ModTime()) // some file systems refuse it
 	}
-	return b.keep(root, name)
+	return false, nil
 }
 
 func sameContent(root *os.Root, name, tmp string, old fs.FileInfo) bool {
@@ -217,7 +223,7 @@ func (b *Backups) Write(file string, mode fs.FileMode, fill func(*os.File) error
 			return err
 		}
 		defer func() { _ = root.Close() }()
-		if err := b.keepOther(root, name, filepath.Base(f.Name())); err != nil {
+		if _, err := b.keepOther(root, name, filepath.Base(f.Name())); err != nil {
 			return fmt.Errorf("%s: %w", file, err)
 		}
 		return nil

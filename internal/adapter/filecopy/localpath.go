@@ -147,7 +147,7 @@ func (l *Local) save(ctx context.Context, mode fs.FileMode, overwrite bool, back
 			err = l.root.Chmod(tmp, mode) // the umask applies only to new files
 		}
 		if err == nil && overwrite {
-			err = backups.keepOther(l.root, l.name, tmp)
+			_, err = backups.keepOther(l.root, l.name, tmp)
 		}
 		return err
 	})

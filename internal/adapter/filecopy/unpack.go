@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"skerry.internal/internal/base/filetime"
+	"skerry.internal/internal/format/makefile"
 )
 
 // Unpack extracts an untrusted archive, whose first entry is ".", as name in the
@@ -40,7 +41,7 @@ func (u *unpacker) all(r io.Reader, parent string, progress io.Writer) (err erro
 			return fmt.Errorf("%s: %w", filepath.Join(parent, u.top), err)
 		}
 	}
-	defer func() { filetime.NewSchedule(u.written).Touch(parent, u.written) }()
+	defer u.renewTimes(parent)
 	u.watch.top = filepath.Join(parent, u.top)
 	archive := tar.NewReader(r)
 	for {
@@ -72,6 +73,14 @@ type unpacker struct {
 	skipped []error
 	// written has the regular files, which get their times at the end.
 	written []filetime.File
+}
+
+// renewTimes gives new times to the changed files, and to the unchanged sources that must stay newer.
+func (u *unpacker) renewTimes(parent string) {
+	sources := makefile.Sources(parent, filetime.Overtaken(u.written))
+	changed := slices.DeleteFunc(u.written, func(f filetime.File) bool { return !f.Changed })
+	renewed := slices.Concat(changed, sources)
+	filetime.NewSchedule(renewed).Touch(parent, renewed)
 }
 
 func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
@@ -107,14 +116,16 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		u.files[h.Name] = h.Typeflag != tar.TypeSymlink
 	}
 	u.watch.Note(filepath.Join(u.root.Name(), to))
+	var changed bool
 	err := install(u.root, to, true, func(tmp string) error {
-		if err := write(tmp); err != nil {
-			return err
+		err := write(tmp)
+		if err == nil {
+			changed, err = u.backups.keepOther(u.root, to, tmp)
 		}
-		return u.backups.keepOther(u.root, to, tmp)
+		return err
 	})
 	if err == nil && h.Typeflag == tar.TypeReg {
-		u.written = append(u.written, filetime.File{Path: to, Time: h.ModTime})
+		u.written = append(u.written, filetime.File{Path: to, Time: h.ModTime, Changed: changed})
 	}
 	return err
 }
