@@ -70,8 +70,7 @@ type Builder struct {
 
 	architecture string
 	emulated     []string
-	// cleared are the cache mounts that NoCache has emptied.
-	cleared []string
+	caches       cacheMounts
 }
 
 func (b *Builder) images() skerryv1connect.ImageServiceClient {

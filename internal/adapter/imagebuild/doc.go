@@ -7,10 +7,14 @@
 // raised when equal inputs get another result.
 //
 // A mounted directory is a volume, which snapshots leave out: a named volume for a cache, and otherwise a
-// scratch volume. Such a step has a group of three instances. The first finds the mount points and fixes
-// the runner, whose name is part of a cache's, so that no cache ties a build to a runner. The second fills
-// the volumes, also the read-only ones. The third runs the command. A runner mounts no single file, so one
+// scratch volume. Such a step has a group of three instances. The first finds the mount points. The second
+// fills the volumes, also the read-only ones. The third runs the command. A runner mounts no single file, so one
 // is copied in and removed before the snapshot. A secret stays in /dev/shm, behind a symlink.
+//
+// A step that runs sees what the earlier steps of its build wrote to its cache mounts, wherever they ran. A cache's
+// volume has its runner in its name, so that no cache ties a later build to a runner. The first step that needs
+// the volume holds it for the rest of the build, and later steps with that cache run on its runner. If an earlier
+// step has not run with the volume, because its result was cached or its runner has left, it runs again first.
 //
 // A RUN step runs again if its command, user, working directory, variables, mount options, bound files or
 // set of secrets has changed. A COPY or ADD step runs again if its flags, its destination, or the names,

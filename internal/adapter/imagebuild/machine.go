@@ -40,7 +40,19 @@ func (b *Builder) instances() skerryv1connect.InstanceServiceClient {
 // inMachine completes spec, calls use with a new instance, and deletes that. If this process
 // dies, the instance is deleted at its timeout.
 func (b *Builder) inMachine(ctx context.Context, spec *skerryv1.InstanceSpec, use func(machine) error) error {
-	req := &skerryv1.StartInstanceRequest{Runner: b.Runner, WaitMs: new(uint32(0)), Spec: spec, IdempotencyKey: "build." + rand.Text(), FirstUse: true}
+	return b.inMachineWith(ctx, machineOptions{}, spec, use)
+}
+
+type machineOptions struct {
+	// runner replaces the builder's, unless it is empty.
+	runner string
+	// keep leaves the instance to the caller if use succeeds. It is not deleted when it stops.
+	keep bool
+}
+
+func (b *Builder) inMachineWith(ctx context.Context, o machineOptions, spec *skerryv1.InstanceSpec, use func(machine) error) error {
+	spec.Ephemeral = !o.keep
+	req := &skerryv1.StartInstanceRequest{Runner: cmp.Or(o.runner, b.Runner), WaitMs: new(uint32(0)), Spec: spec, IdempotencyKey: "build." + rand.Text(), FirstUse: true}
 	err := b.tryMachine(ctx, req, use)
 	if failed, ok := errors.AsType[*instanceio.NotStartedError](err); ok && ending.Replaceable(failed.Instance) && failed.Instance.IdempotencyKey == req.IdempotencyKey {
 		req.WaitMs, req.FirstUse = new(uint32(30_000)), false // the coordinator tries other runners while it waits
@@ -59,23 +71,24 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 		}
 	}
 	spec.TimeoutS, spec.User, spec.Workdir = cmp.Or(uint32(b.Lease.Seconds()), b.TimeoutS), "0", "/"
-	spec.Ephemeral, spec.Labels = true, map[string]string{"build": "step"}
+	spec.Labels = map[string]string{"build": "step"}
 	maps.Copy(spec.Labels, b.Labels)
 	optional := instanceio.Optional{"dockerDefaults": "Docker's default variables"}
 	warn := func(text string) { b.Report("warning: " + text) }
 	in, err := outlast(ctx, b, func() (*skerryv1.Instance, error) {
-		defer func() { req.FirstUse = false }()
-		return optional.Create(ctx, b.instances(), req, report, warn)
+		in, err := optional.Create(ctx, b.instances(), req, report, warn)
+		req.FirstUse = req.FirstUse && instanceio.StartedNothing(err)
+		return in, err
 	})
 	if err != nil {
 		return err
 	}
 	defer b.renew(ctx, in.Id)()
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
-		defer cancel()
-		_, left := b.instances().DeleteInstance(ctx, connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: in.Id}))
-		if left != nil && connect.CodeOf(left) != connect.CodeNotFound {
+		if err == nil && !spec.Ephemeral {
+			return
+		}
+		if left := b.deleteInstance(ctx, in.Id); left != nil {
 			b.Report(fmt.Sprintf("instance %s stays until its timeout: %v", in.Id, left))
 		}
 	}()
@@ -85,6 +98,17 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 	}
 	b.noteEmulation(running)
 	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}, cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone), b.Report, in.Runner})
+}
+
+// deleteInstance also works after ctx has ended.
+func (b *Builder) deleteInstance(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
+	defer cancel()
+	_, err := b.instances().DeleteInstance(ctx, connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id}))
+	if connect.CodeOf(err) == connect.CodeNotFound {
+		return nil
+	}
+	return err
 }
 
 // renew extends an instance's lease until stop is called. If that keeps failing, the instance

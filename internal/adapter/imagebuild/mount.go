@@ -23,7 +23,7 @@ type Mount struct {
 	Content Content
 	// Cache, unless it is empty, names a directory that persists between builds.
 	Cache string
-	// Exclusive keeps concurrent steps out of that directory.
+	// Exclusive keeps concurrent builds out of that directory.
 	Exclusive bool
 }
 
@@ -110,12 +110,12 @@ type mounts struct {
 
 // snapshotWithMounts is snapshot for a step that has mounts.
 func (s *Stage) snapshotWithMounts(ctx context.Context, spec *skerryv1.InstanceSpec, t step) (image *skerryv1.Image, err error) {
-	x := &mounts{stage: s, group: "build-" + strings.ToLower(rand.Text())}
-	err = s.builder.inMachine(ctx, x.member(), func(plain machine) error {
+	x := &mounts{stage: s, group: newGroup()}
+	err = s.builder.inMachineWith(ctx, machineOptions{runner: t.runner}, x.member(), func(plain machine) error {
 		if err := x.locate(ctx, plain, t.mounts); err != nil {
 			return err
 		}
-		return x.withVolumes(ctx, plain.runner, func(holder machine) (err error) {
+		return x.withVolumes(ctx, func(holder machine) (err error) {
 			image, err = x.run(ctx, holder, spec, t)
 			return err
 		})
@@ -125,6 +125,8 @@ func (s *Stage) snapshotWithMounts(ctx context.Context, spec *skerryv1.InstanceS
 	}
 	return x.withoutStubs(ctx, image)
 }
+
+func newGroup() string { return "build-" + strings.ToLower(rand.Text()) }
 
 func (x *mounts) member() *skerryv1.InstanceSpec {
 	return &skerryv1.InstanceSpec{Image: x.stage.image.Id, Network: skerryv1.NetworkNone, Group: x.group}

@@ -3,27 +3,13 @@ package imagebuild
 import (
 	"archive/tar"
 	"context"
-	"errors"
-	"fmt"
-	"math/rand/v2"
-	"slices"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/api/instancerecord"
-	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
-
-var errCacheTaken = errors.New("another step has taken the cache")
-
-func (b *Builder) volumes() skerryv1connect.NamedVolumeServiceClient {
-	return skerryv1connect.NewNamedVolumeServiceClient(b.API.Connection())
-}
 
 // aside is where the holder has the volume, and where the step keeps a file that the mount covers.
 func (p *mountPoint) aside() string { return "/.skerry-" + p.volume }
@@ -43,79 +29,19 @@ func (p *mountPoint) addTo(spec *skerryv1.InstanceSpec, dir string, readOnly boo
 }
 
 // withVolumes calls use with a member of the group that can write to all volumes.
-func (x *mounts) withVolumes(ctx context.Context, runner string, use func(holder machine) error) error {
+func (x *mounts) withVolumes(ctx context.Context, use func(holder machine) error) error {
 	b := x.stage.builder
-	for {
-		spec, added := x.member(), map[string]bool{}
-		for _, p := range x.points {
-			if err := p.chooseCache(ctx, b, runner); err != nil {
-				return fmt.Errorf("mount %s: %w", p.Target, err)
-			}
-			if !added[p.volume] {
-				p.addTo(spec, p.aside(), false)
-			}
-			added[p.volume] = true
+	spec, added := x.member(), map[string]bool{}
+	for _, p := range x.points {
+		if p.Cache != "" {
+			p.volume = b.caches.held[p.cacheKey()].volume
 		}
-		err := b.inMachine(ctx, spec, func(holder machine) error {
-			for _, p := range x.points { // of two steps that chose the same one, at least one sees the other here
-				if err := p.checkFree(ctx, b, holder.Instance); err != nil {
-					return err
-				}
-			}
-			return use(holder)
-		})
-		if !errors.Is(err, errCacheTaken) || !pause.For(ctx, rand.N(time.Second)) {
-			return err
+		if !added[p.volume] {
+			p.addTo(spec, p.aside(), false)
 		}
+		added[p.volume] = true
 	}
-}
-
-// chooseCache names the first copy of a cache on the runner that the step may use.
-func (p *mountPoint) chooseCache(ctx context.Context, b *Builder, runner string) error {
-	if p.Cache == "" {
-		return nil
-	}
-	for i := 0; ; i++ {
-		p.volume = instancerecord.CacheVolumePrefix + strings.TrimPrefix(cacheName(p.Cache, p.Content.Key, runner, i), instanceio.CachePrefix)
-		if err := p.checkFree(ctx, b, ""); err == nil {
-			return b.clearCache(ctx, p.volume)
-		} else if !errors.Is(err, errCacheTaken) {
-			return err
-		}
-	}
-}
-
-// clearCache applies NoCache to a cache mount, once in a build.
-func (b *Builder) clearCache(ctx context.Context, volume string) error {
-	if !b.NoCache || slices.Contains(b.cleared, volume) {
-		return nil
-	}
-	b.cleared = append(b.cleared, volume)
-	_, err := b.volumes().DeleteNamedVolume(ctx, connect.NewRequest(&skerryv1.DeleteNamedVolumeRequest{Name: volume}))
-	switch connect.CodeOf(err) {
-	case connect.CodeNotFound:
-	case connect.CodeFailedPrecondition:
-		b.Report("warning: a cache mount keeps its files, because another build uses it")
-	default:
-		return err
-	}
-	return nil
-}
-
-func (p *mountPoint) checkFree(ctx context.Context, b *Builder, own string) error {
-	if !p.Exclusive {
-		return nil
-	}
-	res, err := b.volumes().ListNamedVolumes(ctx, connect.NewRequest(&skerryv1.ListNamedVolumesRequest{Name: p.volume}))
-	if err != nil {
-		return err
-	}
-	for _, v := range res.Msg.Volumes {
-		if slices.ContainsFunc(v.Instances, func(id string) bool { return id != own }) {
-			return errCacheTaken
-		}
-	}
-	return nil
+	return b.inMachine(ctx, spec, use)
 }
 
 // fill gives an empty volume its content, or finds that the mount is a file.

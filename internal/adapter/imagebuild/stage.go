@@ -133,7 +133,9 @@ type step struct {
 	env     []string
 	network string
 	mounts  []Mount
-	change  func(context.Context, machine) error
+	// runner is the one that has its cache mounts, or "".
+	runner string
+	change func(context.Context, machine) error
 }
 
 // cacheVersion is raised when a step with the same inputs gets another result.
@@ -158,14 +160,29 @@ func (s *Stage) apply(ctx context.Context, t step) (err error) {
 	if image != nil && t.inputs != nil {
 		b.Report(Cached)
 	} else if image == nil && err == nil {
-		if image, err = s.execute(ctx, t); err == nil {
-			image, err = b.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: name, Cache: true})
-		}
+		image, err = s.executeAs(ctx, t, name)
 	}
-	if err == nil {
-		s.image, s.missing = image, nil
+	if err != nil {
+		return err
 	}
-	return err
+	if len(t.caches()) > 0 {
+		b.caches.steps = append(b.caches.steps, cacheStep{t, name, s.Clone()})
+	}
+	s.image, s.missing = image, nil
+	return nil
+}
+
+// executeAs runs a step, and caches its result under a name.
+func (s *Stage) executeAs(ctx context.Context, t step, name string) (image *skerryv1.Image, err error) {
+	if len(t.caches()) > 0 {
+		image, err = s.builder.runWithCaches(ctx, cacheStep{t, name, s})
+	} else {
+		image, err = s.execute(ctx, t)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.builder.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: name, Cache: true})
 }
 
 // execute runs a step and returns its snapshot.

@@ -64,6 +64,7 @@ func (f *File) Build(ctx context.Context, builder *imagebuild.Builder, o Options
 		return nil, err
 	}
 	defer b.reportUndeclared()
+	defer builder.ReleaseCaches(ctx)
 	s, err := b.stage(ctx, target)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,118 @@
+package builds
+
+import (
+	"fmt"
+	"testing"
+
+	"skerry.internal/e2e/internal/coldtest"
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/imagetest"
+)
+
+// userOf returns an agent whose image busybox:1 is on one runner. Its scripts have an admin's token in the file admin.
+func userOf(t *testing.T, a *devtest.Apart, runner string) devtest.ImageUser {
+	t.Helper()
+	u := devtest.ImageUser{Dev: a.Dev, T: t, Dir: t.TempDir()}
+	_, u.Token = a.Agent("ann")
+	devtest.WriteFile(t, u.Dir+"/admin", a.Ready.Token)
+	u.Shell("skerry image load --runner " + runner + " --name busybox:1 " + imagetest.Busybox(t).ArchiveFile(t, ""))
+	return u
+}
+
+// fillThenRead fills a cache mount in one stage, and reads it in another. The step between them has no mount.
+const fillThenRead = `FROM busybox:1 AS filler
+ARG N
+RUN --mount=type=cache,target=/c%[1]s echo filled >/c/$N; echo ran-filler
+FROM busybox:1
+ARG N
+ARG READ
+COPY --from=filler /etc/passwd /from-filler
+RUN %[2]s
+RUN --mount=type=cache,target=/c%[1]s echo saw $READ $(cat /c/$N); test -e /c/$N
+`
+
+// twoSteps fills a cache mount, and reads it in the next step.
+const twoSteps = `FROM busybox:1
+ARG N
+RUN --mount=type=cache,target=/c echo filled >/c/$N; echo ran-filler
+RUN --mount=type=cache,target=/c echo saw $(cat /c/$N); test -e /c/$N
+`
+
+func TestConcurrentBuildsSeeTheirCacheMounts(t *testing.T) {
+	t.Parallel()
+	coldtest.RequireFUSE(t)
+	for name, c := range map[string]struct{ dockerfile, flags string }{
+		"two steps": {dockerfile: twoSteps},
+		"no cache":  {dockerfile: fmt.Sprintf(fillThenRead, "", "true"), flags: "--no-cache"},
+		"locked":    {dockerfile: fmt.Sprintf(fillThenRead, ",sharing=locked", "true")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			// Steps spread sooner if the other runner can load their image on demand, as it does a large one.
+			u := userOf(t, devtest.NewApartWith(t, "", "images: {on_demand_min_bytes: 0}\n", "one", "two"), "one")
+			u.Dockerfile(c.dockerfile)
+			u.Expect(`for n in $(seq 8); do skerry image build `+c.flags+` --build-arg N=$n . >log$n 2>&1 & done; wait
+				echo $(cat log? | grep -c '^saw filled') filled, $(cat log? | grep -c ^ran-filler) fillers; grep -h ^skerry: log? || true; skerry instance list | wc -l`,
+				"8 filled, 8 fillers\n1\n")
+		})
+	}
+}
+
+func TestACachedStepFillsTheCacheMountOfAnotherRunner(t *testing.T) {
+	t.Parallel()
+	u := userOf(t, devtest.NewApart(t, "", "one", "two"), "one")
+	u.Dockerfile(fmt.Sprintf(fillThenRead, "", "true"))
+	u.Expect(`build() { skerry image build --runner $1 --build-arg N=a --build-arg READ=$2 . >log 2>&1 || cat log; echo "$(grep '^saw\|^ran-' log | xargs)."; }
+		build one 1; build one 2; build two 3; build two 4; build two 1`,
+		"ran-filler saw 1 filled.\nsaw 2 filled.\nran-filler saw 3 filled.\nsaw 4 filled.\n.\n")
+}
+
+// pausedBuild starts a build in the background, and waits until it is between its two cache mounts. resume lets it continue.
+const pausedBuild = `skerry image build $flags --build-arg N=a . >log 2>&1 & build=$!
+	until grep -qs ^paused log; do kill -0 $build; sleep 0.1; done
+	home() { skerry instance list | grep -w stopped | grep -ow 'one\|two\|cpu-pilot-[a-z0-9-]*'; }
+	admin() { SKERRY_TOKEN=$(cat admin) skerry "$@" >/dev/null; }
+	resume() { skerry sh --instance $(skerry instance list | awk '/running/ { print $1 }') 'touch /tmp/go' >/dev/null 2>&1 || true; }
+	finish() { code=0; wait $build || code=$?; echo "$code $(grep '^saw\|^ran-' log | xargs)."; grep ^skerry: log || true; }
+	`
+
+const pauses = "echo paused; until test -e /tmp/go; do sleep 0.1; done"
+
+func TestABuildKeepsItsCacheMountWhenItsRunnerLeaves(t *testing.T) {
+	t.Parallel()
+	u := userOf(t, devtest.NewApart(t, "", "one", "two"), "one")
+	u.Dockerfile(fmt.Sprintf(fillThenRead, "", pauses))
+	u.Expect("flags=; "+pausedBuild+`admin runner drain $(home) --migrate --background; resume; finish; skerry instance list | wc -l`, "0 ran-filler ran-filler saw filled.\n1\n")
+}
+
+func TestAnotherBuildDoesNotEmptyACacheMountInUse(t *testing.T) {
+	t.Parallel()
+	u := userOf(t, devtest.NewApart(t, "", "one"), "one")
+	u.Dockerfile(fmt.Sprintf(fillThenRead, "", pauses))
+	u.Expect("flags=; "+pausedBuild+`skerry image build --no-cache --target filler --build-arg N=b . 2>&1 | grep warning; resume; finish`,
+		"another build uses it", "0 ran-filler saw filled.\n")
+}
+
+func TestABuildFillsTheCacheMountOfADeadRunnerAgain(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "", "one", "two")
+	u := userOf(t, a, "one")
+	u.Dockerfile(fmt.Sprintf(fillThenRead, "", pauses))
+	// The step without a mount runs on the other runner, and survives.
+	u.Expect(fmt.Sprintf(`skerry image pull --runner two busybox:1 >/dev/null; admin() { SKERRY_TOKEN=$(cat admin) skerry "$@" >/dev/null; }
+		skerry image build --runner one --target filler --build-arg N=a . >/dev/null 2>&1
+		admin runner cordon one; flags=; %s kill -KILL %d; resume; finish`, pausedBuild, a.Nodes["one"].Cmd.Process.Pid),
+		"0 ran-filler saw filled.\n")
+}
+
+func TestABuildKeepsItsCacheMountInAPool(t *testing.T) {
+	t.Parallel()
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
+	s.Pilot("cpu", "")
+	s.Pilot("cpu", "")
+	u := userOf(t, s.Apart, "store")
+	u.Dockerfile(fmt.Sprintf(fillThenRead, "", "true"))
+	u.Expect(`for n in $(seq 8); do skerry image build --runner cpu --timeout 10m --build-arg N=$n . >log$n 2>&1 & done; wait
+		echo $(cat log? | grep -c '^saw filled') filled; grep -h ^skerry: log? || true; skerry instance list | wc -l`, "8 filled\n1\n")
+	u.Dockerfile(fmt.Sprintf(fillThenRead, "", pauses))
+	u.Expect("flags='--runner cpu --timeout 10m'; "+pausedBuild+`admin runner cordon $(home); resume; finish`, "0 ran-filler ran-filler saw filled.\n")
+}

@@ -1,0 +1,151 @@
+package imagebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/base/pause"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+var errCacheTaken = errors.New("another build has taken the cache")
+
+// heldCache is the volume that all steps of a build get for one cache mount.
+type heldCache struct {
+	runner, volume string
+	// instance is stopped, so it takes no capacity. It mounts the volume, so that the runner does not evict that,
+	// other builds do not empty it, and those that need an exclusive one choose another.
+	instance string
+	// isNew is set if the volume did not exist before.
+	isNew bool
+	// filledBy has the names of the steps that are known to have run with the volume.
+	filledBy map[string]bool
+}
+
+func (b *Builder) volumes() skerryv1connect.NamedVolumeServiceClient {
+	return skerryv1connect.NewNamedVolumeServiceClient(b.API.Connection())
+}
+
+// holdCache gives a cache mount a volume on a runner, unless it has one there.
+func (b *Builder) holdCache(ctx context.Context, runner string, s *Stage, m Mount) error {
+	old := b.caches.held[m.cacheKey()]
+	if old != nil && old.runner == runner {
+		return nil
+	}
+	b.releaseCaches(ctx, func(c *heldCache) bool { return c == old })
+	for {
+		c, err := b.chooseVolume(ctx, runner, m)
+		if err == nil {
+			err = b.mountStopped(ctx, s, m, c)
+		}
+		if err == nil {
+			if b.caches.held == nil {
+				b.caches.held = map[string]*heldCache{}
+			}
+			b.caches.held[m.cacheKey()] = c
+		}
+		if !errors.Is(err, errCacheTaken) || !pause.For(ctx, rand.N(time.Second)) {
+			return err
+		}
+	}
+}
+
+// chooseVolume returns the first copy of a cache on the runner that the build may use.
+func (b *Builder) chooseVolume(ctx context.Context, runner string, m Mount) (*heldCache, error) {
+	for i := 0; ; i++ {
+		volume := instancerecord.CacheVolumePrefix + strings.TrimPrefix(cacheName(m.Cache, m.Content.Key, runner, i), instanceio.CachePrefix)
+		exists, users, err := b.usersOf(ctx, volume)
+		if err != nil {
+			return nil, err
+		}
+		if !m.Exclusive || len(users) == 0 {
+			return &heldCache{runner: runner, volume: volume, isNew: !exists, filledBy: map[string]bool{}}, b.clearCache(ctx, volume, exists)
+		}
+	}
+}
+
+// usersOf returns the instances that mount a volume.
+func (b *Builder) usersOf(ctx context.Context, volume string) (exists bool, instances []string, _ error) {
+	res, err := call(ctx, b, b.volumes().ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{Name: volume})
+	if err != nil {
+		return false, nil, err
+	}
+	for _, v := range res.Msg.Volumes {
+		instances = append(instances, v.Instances...)
+	}
+	return len(res.Msg.Volumes) > 0, instances, nil
+}
+
+// clearCache applies NoCache to a cache mount, once in a build.
+func (b *Builder) clearCache(ctx context.Context, volume string, exists bool) error {
+	if !b.NoCache || slices.Contains(b.caches.cleared, volume) {
+		return nil
+	}
+	b.caches.cleared = append(b.caches.cleared, volume)
+	if !exists {
+		return nil
+	}
+	_, err := b.volumes().DeleteNamedVolume(ctx, connect.NewRequest(&skerryv1.DeleteNamedVolumeRequest{Name: volume}))
+	switch connect.CodeOf(err) {
+	case connect.CodeNotFound:
+	case connect.CodeFailedPrecondition:
+		b.Report("warning: a cache mount keeps its files, because another build uses it")
+	default:
+		return err
+	}
+	return nil
+}
+
+// mountStopped sets the cache's instance.
+func (b *Builder) mountStopped(ctx context.Context, s *Stage, m Mount, c *heldCache) error {
+	spec := &skerryv1.InstanceSpec{Image: s.image.Id, Network: skerryv1.NetworkNone,
+		Mounts: []*skerryv1.InstanceMount{{NamedVolume: c.volume, Path: "/.skerry-" + c.volume}}}
+	return b.inMachineWith(ctx, machineOptions{runner: c.runner, keep: true}, spec, func(own machine) error {
+		if m.Exclusive { // of two builds that chose the same volume, at least one sees the other here
+			_, users, err := b.usersOf(ctx, c.volume)
+			if err != nil {
+				return err
+			}
+			if slices.ContainsFunc(users, func(id string) bool { return id != own.Instance }) {
+				return errCacheTaken
+			}
+		}
+		c.instance = own.Instance
+		_, err := call(ctx, b, b.instances().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: own.Instance})
+		return err
+	})
+}
+
+// isHeld reports whether a cache's instance is still on its runner. Otherwise the volume may have been deleted.
+func (b *Builder) isHeld(ctx context.Context, c *heldCache) bool {
+	res, err := call(ctx, b, b.instances().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: c.instance})
+	return err == nil && res.Msg.Instance.GetRunner() == c.runner && res.Msg.Instance.GetState() == skerryv1.InstanceStopped
+}
+
+// ReleaseCaches must follow the last step of a build that may have cache mounts. Their files stay.
+func (b *Builder) ReleaseCaches(ctx context.Context) {
+	b.releaseCaches(ctx, func(*heldCache) bool { return true })
+	b.caches.steps = nil
+}
+
+func (b *Builder) releaseCaches(ctx context.Context, match func(*heldCache) bool) {
+	for key, c := range b.caches.held {
+		if !match(c) {
+			continue
+		}
+		delete(b.caches.held, key)
+		if err := b.deleteInstance(ctx, c.instance); err != nil {
+			b.Report(fmt.Sprintf("the stopped instance %s keeps a cache mount until it is deleted: %v", c.instance, err))
+		}
+	}
+}
