@@ -33,6 +33,7 @@ func imagePull(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use: "pull [REFERENCE...]", Short: "Fetch images from a registry and print their IDs",
 		Long: "Fetch images from a registry and print their IDs. A single reference is always resolved again.\n\n" +
+			"With --runner or --pool, one of your own images is copied there from another runner.\n\n" +
 			"With several references or --file, stored images are skipped, so repeating the command resumes it. " +
 			"It continues after a failed image, and exits with 125 unless all images are stored.",
 		Example: "  skerry image pull registry.example/debian:12\n  skerry image pull --file images.txt --pool cpu",

@@ -22,6 +22,13 @@ func (s Service) PullImage(ctx context.Context, req *connect.Request[skerryv1.Pu
 	if err != nil {
 		return nil, err
 	}
+	if s.copiesStored(ctx, m) {
+		out, err := s.copyStored(ctx, m, asked)
+		if err != nil {
+			return nil, err
+		}
+		return connect.NewResponse(out), nil
+	}
 	var at Location
 	if m.GetRunner() == "" || m.GetIfMissing() {
 		at = s.locate(ctx, "", m.GetReference())
