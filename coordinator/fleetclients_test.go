@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -22,7 +23,7 @@ const fleetURL = "https://fleet.invalid"
 func (f *fleet) Do(req *http.Request) (*http.Response, error) {
 	address := f.clientsAddress()
 	if address == "" {
-		return nil, errors.New("no coordinator runs")
+		return nil, &net.OpError{Op: "dial", Err: errors.New("no coordinator runs")}
 	}
 	req = req.Clone(req.Context())
 	req.URL.Host, req.Host = address, address

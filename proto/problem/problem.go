@@ -58,7 +58,7 @@ const (
 	// Fenced (aborted): The workspace was reassigned to another runner. The old copy is a read-only branch. Remedy: Write to the
 	// workspace on its new runner.
 	Fenced = "WORKSPACE_FENCED"
-	// NoRunner (not_found, unavailable): The runner does not exist, or no suitable runner is available. Remedy: Check `skerry
+	// NoRunner (not_found, unavailable, failed_precondition): The runner does not exist, or no suitable runner is available. Remedy: Check `skerry
 	// runner list` and `skerry runner explain`.
 	NoRunner = "NO_RUNNER"
 	// RunnerUnreachable (unavailable): The runner is not connected. Remedy: Retry; it reconnects automatically. Otherwise check the

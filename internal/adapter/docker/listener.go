@@ -153,7 +153,8 @@ func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 		}
 	}
 	l.server.Handler = newHandler(engine{cluster, &l.table, parts.Images, cfg.Version}.routes(), l.table.Routes(), parts.Images.Routes(), parts.Networks.Routes(), parts.Volumes.Routes())
-	l.server.Handler, l.server.ConnContext = protocol.KeepAlive(l.server.Handler), protocol.WithConn
+	waits := &instanceio.WaitLog{Log: cfg.Log, Subject: "containers", Show: protocol.ShowOnTerminal}
+	l.server.Handler, l.server.ConnContext = protocol.KeepAlive(waits.Handler(l.server.Handler)), protocol.WithConn
 	l.server.BaseContext = func(net.Listener) context.Context { return ctx }
 	go func() { _ = l.server.Serve(socket) }() // it retries until Close
 	return nil

@@ -84,7 +84,8 @@ func Listen(cfg Config, cluster client.Config, log *slog.Logger) (*Listener, err
 		_ = l.socket.Close()
 		return nil, err
 	}
-	l.URL, l.server.Handler = scheme+l.socket.Addr().String(), panics.Handler(log, l.router)
+	waits := &instanceio.WaitLog{Log: log, Subject: "sandboxes"}
+	l.URL, l.server.Handler = scheme+l.socket.Addr().String(), panics.Handler(log, waits.Handler(l.router))
 	return l, nil
 }
 

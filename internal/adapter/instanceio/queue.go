@@ -2,6 +2,8 @@ package instanceio
 
 import (
 	"context"
+	"errors"
+	"net"
 	"time"
 
 	"skerry.internal/internal/api/apiretry"
@@ -14,6 +16,19 @@ import (
 func LacksCapacity(err error) bool {
 	p := problem.Of(err)
 	return p.GetRetryable() && (p.Reason == problem.LimitExceeded || p.Reason == problem.WaitingForPilot)
+}
+
+// StartedNothing reports whether it is certain that a call of StartInstance has left no instance. A key that
+// was new is then still new, so that the next call need not wait for unreachable runners that may know it.
+func StartedNothing(err error) bool {
+	switch problem.Of(err).GetReason() {
+	case problem.NoRunner, problem.RunnerUnreachable, problem.RunnerDraining, problem.RunnerCordoned, problem.NotLeader:
+		return true
+	case "":
+		op, ok := errors.AsType[*net.OpError](err)
+		return ok && op.Op == "dial"
+	}
+	return LacksCapacity(err)
 }
 
 // FaultOfStart takes the last error of a start that was given up. It returns nil if that is the request's own.
@@ -49,11 +64,13 @@ type Queue struct {
 func (q *Queue) Do(ctx context.Context, waiting func(error), attempt func() error) error {
 	var failed failures
 	var refusal error
+	defer WaitOf(ctx).End()
 	for since := time.Now(); ; {
 		err := attempt()
 		if LacksCapacity(err) {
 			failed, refusal = failures{}, err
 			PatienceOf(ctx).Note(nil)
+			WaitOf(ctx).Refused(err)
 		} else if !failed.retry(ctx, err) {
 			return err
 		}

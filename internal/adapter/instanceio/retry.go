@@ -105,8 +105,10 @@ func (f *failures) retry(ctx context.Context, err error) bool {
 	patience := PatienceOf(ctx)
 	patience.Note(err)
 	if !repeats.Waits(err) {
+		WaitOf(ctx).End()
 		return false
 	}
+	WaitOf(ctx).Refused(err)
 	f.count++
 	f.first = cmp.Or(f.first, time.Now())
 	if IsOutage(err) {

@@ -50,15 +50,31 @@ func Await(ctx context.Context, api skerryv1connect.InstanceServiceClient, in *s
 	if PatienceOf(ctx).Limit() < retryFor {
 		ctx = WithPatience(ctx, retryFor)
 	}
+	defer WaitOf(ctx).End()
 	for in.State == skerryv1.InstanceStarting {
 		waiting(cmp.Or(in.Detail, in.State))
-		res, err := Call(ctx, api.GetInstance, &skerryv1.GetInstanceRequest{InstanceId: in.Id, WaitMs: new(uint32(poll.Milliseconds()))})
-		if err != nil {
+		var err error
+		if in, err = PollStart(ctx, api, in, poll); err != nil {
 			return nil, err
 		}
-		in = res.Instance
 	}
 	return in, Started(in)
+}
+
+// PollStart returns a starting instance when it has left that state, or after wait. The caller ends the context's Wait.
+func PollStart(ctx context.Context, api skerryv1connect.InstanceServiceClient, in *skerryv1.Instance, wait time.Duration) (*skerryv1.Instance, error) {
+	WaitOf(ctx).Starting(in.Detail)
+	req := &skerryv1.GetInstanceRequest{InstanceId: in.Id, WaitMs: new(uint32(wait.Milliseconds()))}
+	for failed := (failures{}); ; {
+		res, err := api.GetInstance(ctx, connect.NewRequest(req))
+		if err == nil { // unlike in Call, the wait continues
+			PatienceOf(ctx).Note(nil)
+			return res.Msg.Instance, nil
+		}
+		if !failed.retry(ctx, err) {
+			return nil, err
+		}
+	}
 }
 
 // Started returns an error for an instance that has stopped or failed.

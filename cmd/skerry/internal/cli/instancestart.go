@@ -190,7 +190,7 @@ func (w *startWait) reportRefusal(req *skerryv1.StartInstanceRequest, err error)
 	case instanceio.LacksCapacity(err):
 		w.report("waiting for capacity: " + p.GetLimit())
 	default:
-		w.report("waiting until the cluster responds again")
+		w.report(instanceio.WaitReason(err))
 	}
 }
 
@@ -198,7 +198,7 @@ func (w *startWait) attempt(ctx context.Context, c *client.Client, req *skerryv1
 	defer instanceio.WatchPull(ctx, c.Images, req.Spec.GetImage(), w.report)() // the call itself waits for a pilot's image
 	res, err := startWork(ctx, w.app, "instance", "instance list", c.Instances.StartInstance, req)
 	if err != nil {
-		req.FirstUse = req.FirstUse && instanceio.LacksCapacity(err) // no runner has it
+		req.FirstUse = req.FirstUse && instanceio.StartedNothing(err)
 		return nil, err
 	}
 	return res.Msg.Instance, nil

@@ -48,6 +48,12 @@ func (c *cache[V]) put(key agentKey, value V, life time.Duration) {
 	c.entries[key] = cached[V]{value, now.Add(life)}
 }
 
+func (c *cache[V]) remove(key agentKey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.entries, key)
+}
+
 func (c *cache[V]) forget(agent string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

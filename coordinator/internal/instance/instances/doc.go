@@ -12,6 +12,11 @@
 // A runner decides whether an instance fits. A start that none takes waits in the queue of package turns,
 // and asks again when it is its turn.
 //
+// A repeated start waits for an unreachable runner that may know its key. If the key's first call came to this
+// leader, those are only the runners to which it has sent the start (newkeys.go).
+//
+// A start fails at once if no runner or pool could ever take it (unsatisfiable.go).
+//
 // Starts under a quota of instances are serialized until the runner has the record. The leader
 // asks runners for exact counts only when its own upper limit reaches the quota.
 //

@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/internal/base/task"
 	"skerry.internal/coordinator/internal/exec/routing"
@@ -37,6 +38,9 @@ func (s *Service) ForkInstance(ctx context.Context, req *connect.Request[skerryv
 	case req.Msg.GetCount() > maxForks:
 		return nil, problem.Limit("count", "256 forks", "fork several times, or start instances from a snapshot")
 	}
+	if req.Msg.GetFirstUse() {
+		s.noteNewKeys(ctx, req.Msg)
+	}
 	if err := (Placement{s.Starter}).restore(ctx, req.Msg.GetInstanceId(), false); err != nil {
 		return nil, err
 	}
@@ -49,6 +53,14 @@ func (s *Service) ForkInstance(ctx context.Context, req *connect.Request[skerryv
 		return nil, err
 	}
 	return connect.NewResponse(&skerryv1.ForkInstanceResponse{Instances: forks, Image: image}), nil
+}
+
+// noteNewKeys covers the forks that a call does not reach, because the snapshot or an earlier fork fails.
+func (s *Service) noteNewKeys(ctx context.Context, req *skerryv1.ForkInstanceRequest) {
+	leadershipLost := s.Starter.Scheduler.Turns.LeadershipLost()
+	for i := range int(max(req.GetCount(), 1)) {
+		s.Starter.newKeys.begin(agentKey{auth.Caller(ctx).Subject, forkKey(req, i)}, leadershipLost)
+	}
 }
 
 // forkKey derives the idempotency key of one fork.

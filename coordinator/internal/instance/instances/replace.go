@@ -48,6 +48,7 @@ func (s *Starter) discard(ctx context.Context, failed *skerryv1.Instance) bool {
 		return false
 	}
 	s.Replaced(failed)
+	s.newKeys.begin(agentKey{failed.GetAgent(), failed.GetIdempotencyKey()}, s.Scheduler.Turns.LeadershipLost())
 	s.doubts.put(agentKey{failed.GetAgent(), failed.GetIdempotencyKey()}, "", 0)
 	return true
 }

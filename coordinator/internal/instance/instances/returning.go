@@ -3,10 +3,12 @@ package instances
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/internal/fleet/fit"
+	"skerry.internal/internal/api/origin"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -19,18 +21,23 @@ var whileDown = fit.Instance.Without(fit.Down, fit.NPU)
 
 // awaitReturn returns an error that keeps a start waiting, if a permanent runner that might take it is likely to
 // reconnect. Otherwise it returns nil. Pools replace their pilots, and have their own wait.
-func (s *Scheduler) awaitReturn(ctx context.Context, q *search) error {
+func (s *Scheduler) awaitReturn(ctx context.Context, q *search, d decision) error {
 	if q.noPlace {
 		return nil
 	}
-	waited := q.turn.HasWaited()
+	via, anyRunner := origin.Of(ctx).Via, q.named == ""
+	fromCLI := via == origin.CLI && anyRunner
+	// A listener already waits if no runner is up, but it would take the refusal of an unsuitable runner as final.
+	someUp := slices.ContainsFunc(d.rejected, func(why fit.Rejection) bool { return why.Reason != fit.Down })
+	fromListener := (via == origin.Docker || via == origin.E2B) && anyRunner && someUp
+	waits := q.turn.HasWaited() || fromCLI || fromListener
 	for _, h := range s.candidates(ctx, q, s.everyRunner(q)) {
 		if h.Pilot || !s.mayReturn(h.Name) || !whileDown.Fits(&h.Host, &q.Work) {
 			continue
 		}
 		// A leader that the runner has yet to reach cannot know whether the start waited for it under the last one.
-		if waited || s.Links.Census(h.Name) == nil {
-			return notReconnected(h.Name, q.turn.HasKey())
+		if waits || s.Links.Census(h.Name) == nil {
+			return notReconnected(h.Name, q.turn.HasKey() && !fromCLI)
 		}
 	}
 	return nil
@@ -46,10 +53,10 @@ func (s *Scheduler) mayReturn(name string) bool {
 	return r.GetState() == skerryv1.RunnerUp || s.Store.Now().Sub(r.GetChanged().AsTime()) < restartTime
 }
 
-// notReconnected returns an error that the start's client repeats. The CLI of c85bef22 has no key, and repeats only
-// a lack of capacity. Listeners and later CLIs have a key, and also repeat an outage.
-func notReconnected(runner string, hasKey bool) error {
-	if hasKey {
+// notReconnected returns an error that the start's client repeats. Every CLI repeats a lack of capacity, but
+// an outage only after such a wait. Other clients with a key repeat an outage.
+func notReconnected(runner string, repeatsOutage bool) error {
+	if repeatsOutage {
 		return rpcerr.Unreachable(runner)
 	}
 	message := fmt.Sprintf("runner %q has not reconnected yet", runner)

@@ -199,12 +199,9 @@ func (s *Scheduler) runOnce(ctx context.Context, q *search, try func(runner stri
 		if err := s.Images.Index.CheckReachable(auth.Caller(ctx).Subject, input.Clip(q.image, maxImageName)); err != nil {
 			return err // no pilot could get the image
 		}
-		unserved := s.Pools.Check(ctx, q.pooled)
+		unserved := s.checkPools(ctx, q)
 		if unserved == nil {
 			return s.runOnNewPilot(ctx, q, try)
-		}
-		if e := rpcerr.From(unserved); e.Field == "options.timeoutS" {
-			e.Field = "spec.timeoutS"
 		}
 		if err == nil && !d.permanent {
 			return unserved
@@ -275,7 +272,7 @@ func declined(err error) bool {
 // refusal explains why no runner took the instance. err is that of a runner that was tried.
 func (s *Scheduler) refusal(ctx context.Context, q *search, d decision, err error, try func(runner string) error) error {
 	if err == nil || problem.Of(err).GetReason() == problem.RunnerUnreachable {
-		if wait := s.awaitReturn(ctx, q); wait != nil {
+		if wait := s.awaitReturn(ctx, q, d); wait != nil {
 			return wait
 		}
 	}
@@ -285,7 +282,7 @@ func (s *Scheduler) refusal(ctx context.Context, q *search, d decision, err erro
 	case len(d.unable) > 0:
 		return try(d.unable[0].Name)
 	case q.named == "" || len(d.rejected) == 0:
-		return routing.NoneEligible(d.rejected)
+		return cmp.Or(s.unsatisfiable(ctx, q), routing.NoneEligible(d.rejected))
 	}
 	switch why := d.rejected[0]; why.Reason {
 	case fit.Down:
@@ -296,7 +293,9 @@ func (s *Scheduler) refusal(ctx context.Context, q *search, d decision, err erro
 		return problem.New(connect.CodeFailedPrecondition, problem.RunnerCordoned, "name another runner, or omit the runner to have one chosen",
 			"runner %q is cordoned and takes no new instances", q.named)
 	default:
-		return problem.New(connect.CodeFailedPrecondition, problem.NoRunner, "use another runner", "runner %q cannot run the instance: %s", q.named, why.Message)
+		e := problem.New(connect.CodeFailedPrecondition, problem.NoRunner, "use another runner", "runner %q cannot run the instance: %s", q.named, why.Message)
+		e.Field = requestFields[why.Reason]
+		return e
 	}
 }
 

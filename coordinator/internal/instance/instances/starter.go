@@ -57,6 +57,7 @@ type Starter struct {
 	keys task.KeyLock
 	// doubts has the runner of each key whose start may still be on its way.
 	doubts          cache[string]
+	newKeys         newKeys
 	groups, volumes anchors
 	pulls           pulls
 }
@@ -80,7 +81,7 @@ func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest)
 }
 
 // startQueued is Start, but waits for capacity until queueUntil if that is later than the end of the request's wait.
-func (s *Starter) startQueued(ctx context.Context, req *skerryv1.StartInstanceRequest, queueUntil time.Time) (*skerryv1.Instance, error) {
+func (s *Starter) startQueued(ctx context.Context, req *skerryv1.StartInstanceRequest, queueUntil time.Time) (instance *skerryv1.Instance, _ error) {
 	req.Spec = cmp.Or(req.Spec, &skerryv1.InstanceSpec{})
 	until, err := waitUntil(req.WaitMs)
 	if err = cmp.Or(err, instancerecord.CheckMountCount(req.Spec), routing.NotPurged(s.Store.Read(), auth.Caller(ctx).Subject)); err != nil {
@@ -98,6 +99,11 @@ func (s *Starter) startQueued(ctx context.Context, req *skerryv1.StartInstanceRe
 			return nil, err
 		}
 		defer unlock()
+		ownKey := agentKey{auth.Caller(ctx).Subject, key}
+		if req.GetFirstUse() {
+			s.newKeys.begin(ownKey, s.Scheduler.Turns.LeadershipLost())
+		}
+		defer func() { s.newKeys.end(ownKey, instance != nil) }()
 		if known, err = s.repeat(ctx, req, q); err != nil || known != nil && !ending.Replaceable(known) {
 			return known, s.Scheduler.Turns.Failed(ctx, startOf(ctx, req), err)
 		}
@@ -111,7 +117,6 @@ func (s *Starter) startQueued(ctx context.Context, req *skerryv1.StartInstanceRe
 	if queueUntil.Before(until) {
 		queueUntil = until
 	}
-	var instance *skerryv1.Instance
 	patient := repeats(ctx, req)
 	attempt := func(turn *turns.Call) (err error) {
 		q.turn, patient = turn, patient || q.turn == nil && turn.HasWaited()
@@ -311,6 +316,9 @@ func (s *Starter) send(ctx context.Context, to routing.Target, req *skerryv1.Sta
 	}
 	res, err := routing.Forward(ctx, to, req, to.Link.Instances.StartInstance, routing.ByKey(key))
 	done(err)
+	if !declined(err) {
+		s.newKeys.sent(agentKey{auth.Caller(ctx).Subject, key}, to.Link.Name)
+	}
 	s.groups.note(agentKey{auth.Caller(ctx).Subject, req.GetSpec().GetGroup()}, to.Link.Name, err)
 	for _, name := range instancerecord.NamedVolumes(req.GetSpec()) {
 		s.volumes.note(agentKey{auth.Caller(ctx).Subject, name}, to.Link.Name, err)
@@ -375,6 +383,9 @@ func (s *Starter) find(ctx context.Context, key, named string) (*skerryv1.Instan
 	}
 	view := s.Store.Read()
 	doubtful := slices.DeleteFunc(res.GetUnreachableRunners(), func(name string) bool {
+		if s.newKeys.excludes(view, agentKey{auth.Caller(ctx).Subject, key}, name) {
+			return true
+		}
 		r := view.Runner(name)
 		return named != "" && name != named || r.GetVersion() == "" || view.Pilot(name).GetGone() ||
 			r.GetState() != skerryv1.RunnerUp && s.Store.Now().Sub(r.GetChanged().AsTime()) > downDoubt

@@ -40,6 +40,7 @@ func (t *Ticket) Interrupt() {
 	interrupted := t.expected() || t.interrupted
 	t.Pause()
 	t.interrupted = interrupted
+	t.blocked = true
 }
 
 // Connecting precedes the first call to a runner that has connected. Interrupted starts are expected again, because

@@ -113,6 +113,7 @@ func (t *Ticket) Wait(need string, size Size) *Need {
 		t.size = size
 	}
 	t.missedOffer, t.needsRetry, t.interrupted = false, false, false
+	t.blocked = false
 	if t.join(need) {
 		t.refresh()
 		t.q.seek(t)
@@ -123,6 +124,7 @@ func (t *Ticket) Wait(need string, size Size) *Need {
 // Pause ends a ticket's wait, because its attempt has failed for another reason. It keeps its age.
 func (t *Ticket) Pause() {
 	t.interrupted = false
+	t.blocked = false
 	t.release()
 	t.part()
 }

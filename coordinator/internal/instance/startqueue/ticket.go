@@ -42,7 +42,9 @@ type Ticket struct {
 	expectedUntil time.Time
 	// interrupted says that it has waited, and that its last attempt met an unreachable runner.
 	interrupted bool
-	offer       *runner
+	// blocked says that its last attempt met an unreachable runner, whether or not it has waited.
+	blocked bool
+	offer   *runner
 	// epoch is that of the runner when the ticket last asked.
 	epoch    uint64
 	passed   int
@@ -72,8 +74,11 @@ func (t *Ticket) Need() *Need { return t.need }
 // Waits reports whether it counts as a waiting start.
 func (t *Ticket) Waits(now time.Time) bool { return t.need != nil && t.leased(now) }
 
-// Interrupted reports whether it has waited, and its client still calls although no runner can be asked.
-func (t *Ticket) Interrupted(now time.Time) bool { return t.interrupted && t.leased(now) }
+// Interrupted reports whether its client still calls although no runner can be asked.
+func (t *Ticket) Interrupted(now time.Time) bool {
+	repeats := t.blocked && t.renewed
+	return (t.interrupted || repeats) && t.leased(now)
+}
 
 // Watcher returns the watch that names it, or nil.
 func (t *Ticket) Watcher() *Watch { return t.watch }

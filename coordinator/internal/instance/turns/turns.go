@@ -108,6 +108,9 @@ func (t *Turns) Refuses(runner string) (refuses bool) {
 	return refuses
 }
 
+// LeadershipLost returns a channel that is closed when this coordinator stops being the leader.
+func (t *Turns) LeadershipLost() <-chan struct{} { return t.tenure.Load().ended }
+
 // Begin precedes a leader's first call.
 func (t *Turns) Begin() {
 	next := newTenure()

@@ -97,6 +97,8 @@ type record struct {
 	quickRestarts int
 	// restarting is set during docker restart, which does not remove the container.
 	restarting, removed bool
+	// keyUnused is set while it is certain that no runner has an instance with its key, although it is Requested.
+	keyUnused bool
 	// queued is set while a start waits for capacity, and unreachable while the watcher's calls fail.
 	queued, unreachable bool
 }

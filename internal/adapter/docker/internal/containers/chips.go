@@ -3,6 +3,7 @@ package containers
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/vendors"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/base/lazyre"
@@ -101,6 +103,27 @@ func (r *record) addChipsTo(s *skerryv1.InstanceSpec) {
 	if s.Npu == 0 {
 		s.LeaseNpu = r.LeaseChips
 	}
+}
+
+// lacksChips reports whether no runner or pool has the chips that a start has asked for.
+func lacksChips(err error) bool {
+	p := problem.Of(err)
+	return p.GetReason() == problem.NoRunner && p.GetField() == "npu"
+}
+
+// explainChips gives such a refusal the words and the status that Docker has on a host without the devices.
+func (r *record) explainChips(err error) error {
+	if !lacksChips(err) {
+		return err
+	}
+	why := strings.TrimPrefix(protocol.Message(err), "npu: ")
+	switch h := r.HostConfig; {
+	case len(h.DeviceRequests) > 0:
+		why = fmt.Sprintf("could not select device driver %q with capabilities: %v: %s", h.DeviceRequests[0].Driver, h.DeviceRequests[0].Capabilities, why)
+	case len(h.Devices) > 0:
+		why = fmt.Sprintf("error gathering device information while adding custom device %q: no such file or directory: %s", h.Devices[0].PathOnHost, why)
+	}
+	return protocol.Errorf(http.StatusInternalServerError, "%s", why)
 }
 
 // forOlderRunner returns the request with which a runner that refused it served --gpus, or nil.

@@ -95,6 +95,9 @@ func serveCall[Req, Res any](mux *http.ServeMux, c *fakeCluster, procedure strin
 		res, err := method(ctx, req.Msg)
 		if c.down || c.loseResponses {
 			err = errUnreachable
+			if procedure == rpc.InstanceServiceStartInstanceProcedure { // a coordinator says that a start may have taken effect
+				err = problem.New(connect.CodeUnavailable, problem.OutcomeUnknown, "repeat the call", "the link broke during the call").Retry()
+			}
 		}
 		if err != nil {
 			return nil, problem.Connect(err)

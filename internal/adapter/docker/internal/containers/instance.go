@@ -213,7 +213,7 @@ func (i instance) create(ctx context.Context, why purpose) (bootCall, error) {
 	if err != nil {
 		return nil, err
 	}
-	req := &skerryv1.StartInstanceRequest{Spec: spec, Runner: cfg.Runner, IdempotencyKey: i.key(), FirstUse: !r.Requested, Npu: r.Chips,
+	req := &skerryv1.StartInstanceRequest{Spec: spec, Runner: cfg.Runner, IdempotencyKey: i.key(), FirstUse: !r.Requested || r.keyUnused, Npu: r.Chips,
 		RenewsTimeout: true, HoldMain: why != forMain, FilesOnly: why == forFiles && spec.Npu > 0}
 	if err := copies(i).addTo(req); err != nil {
 		return nil, err
@@ -223,19 +223,25 @@ func (i instance) create(ctx context.Context, why purpose) (bootCall, error) {
 	}
 	i.b.update(func(r *record) { r.Requested = true })
 	return func(ctx context.Context, waited bool) (*skerryv1.Instance, error) {
+		i.b.update(func(r *record) { r.keyUnused = false })
 		in, err := newerOptions.Try(req, func(text string) { cfg.Warn(text) }, func(req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
 			return i.attempt(ctx, req, waited)
 		})
-		req.FirstUse = req.FirstUse && instanceio.LacksCapacity(err) // no runner has it
+		req.FirstUse = req.FirstUse && instanceio.StartedNothing(err)
+		i.b.update(func(r *record) { r.keyUnused = req.FirstUse })
 		if p := problem.Of(err); p.GetReason() == problem.RunnerDraining || p.GetReason() == problem.WaitingForPilot {
 			req.Runner = cfg.Runner // placeGroup may have named a pilot that is ending
 		}
-		return in, explainHostNetwork(req.Spec, err)
+		return in, r.explainChips(explainHostNetwork(req.Spec, err))
 	}, i.b.save()
 }
 
 func (i instance) attempt(ctx context.Context, req *skerryv1.StartInstanceRequest, waited bool) (*skerryv1.Instance, error) {
 	in, err := instanceio.Attempt(ctx, i.api(), req, waited)
+	if own := i.b.get().Chips; lacksChips(err) && req.Npu > own { // placeGroup has added those of a member that will fail itself
+		req.Npu = own
+		in, err = instanceio.Attempt(ctx, i.api(), req, waited)
+	}
 	if problem.Of(err).GetReason() == problem.IdempotencyMismatch {
 		return i.earlier(ctx, req, err)
 	}
@@ -267,19 +273,15 @@ func (i instance) earlier(ctx context.Context, req *skerryv1.StartInstanceReques
 
 // settle waits while the instance is starting.
 func (i instance) settle(ctx context.Context, in *skerryv1.Instance) (*skerryv1.Instance, error) {
+	defer instanceio.WaitOf(ctx).End()
 	for in.State == skerryv1.InstanceStarting {
-		wait := longWaitMS
-		if in.Spec.GetNpu() > 0 {
-			wait = chipsPollMS
+		err := checkChipWait(ctx, in)
+		if err == nil {
+			in, err = instanceio.PollStart(ctx, i.api(), in, startPoll)
 		}
-		if err := i.checkChipWait(ctx, in); err != nil {
-			return nil, err
-		}
-		res, err := protocol.Call(ctx, i.api().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: in.Id, WaitMs: &wait})
 		if err != nil {
 			return nil, err
 		}
-		in = res.Instance
 	}
 	i.b.t.warnUnenforced(in)
 	return in, nil
@@ -349,7 +351,11 @@ func (i instance) delete(ctx context.Context) error {
 	if err != nil && !isGone(err) {
 		return err
 	}
-	i.b.note(func(r *record) { r.Instance, r.Held = "", false })
+	deleted := id != "" && err == nil
+	i.b.note(func(r *record) {
+		r.Instance, r.Held = "", false
+		r.keyUnused = r.keyUnused || deleted
+	})
 	if err := i.b.t.copies.Remove(i.b.id); err != nil {
 		return err
 	}

@@ -50,10 +50,9 @@ type Config struct {
 
 // Table has a listener's containers. It is safe for concurrent use after Open.
 type Table struct {
-	cfg     Config
-	copies  *files.Store
-	starts  instanceio.Queue
-	waitLog everyMinute
+	cfg    Config
+	copies *files.Store
+	starts instanceio.Queue
 	// closing replaces the containers' patience once RemoveAll has begun.
 	closing atomic.Pointer[instanceio.Patience]
 	ctx     context.Context //nolint:containedctx // the listener's lifetime, which starts and execs have too

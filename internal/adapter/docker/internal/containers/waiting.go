@@ -3,7 +3,6 @@ package containers
 import (
 	"context"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -23,7 +22,7 @@ type clientKey struct{}
 
 // forClient makes the starts of a context wait only for as long as a request's client does.
 func forClient(ctx context.Context, r *http.Request) context.Context {
-	return context.WithValue(ctx, clientKey{}, r.Context())
+	return context.WithValue(instanceio.WaitOf(r.Context()).Apply(ctx), clientKey{}, r.Context())
 }
 
 // clientOf returns a context that ends when nobody waits for a start any more.
@@ -43,9 +42,6 @@ func (i instance) queue(ctx context.Context, call func(waited bool) error) error
 	defer b.update(func(r *record) { r.queued = false })
 	var reason error
 	err := b.t.starts.Do(wanted, func(err error) {
-		if instanceio.LacksCapacity(err) && !instanceio.LacksCapacity(reason) && b.t.waitLog.due() {
-			b.t.cfg.Log.Warn("containers are waiting for capacity: " + protocol.Message(err))
-		}
 		reason = err
 		b.update(func(r *record) { r.queued = instanceio.LacksCapacity(err) })
 	}, func() error { return call(reason != nil) })
@@ -61,17 +57,13 @@ func (i instance) queue(ctx context.Context, call func(waited bool) error) error
 	return err
 }
 
-// chipsPollMS is how soon a start that waits for chips notices that its client has left.
-const chipsPollMS = 2000
+// startPoll is how soon a start learns what its instance waits for, and notices that its client has left.
+const startPoll = 2 * time.Second
 
-// checkChipWait logs a wait for chips, and gives it up once the client has left.
-func (i instance) checkChipWait(ctx context.Context, in *skerryv1.Instance) error {
-	switch {
-	case in.Spec.GetNpu() == 0 || !instancerecord.AwaitsDevices(in):
-	case clientOf(ctx).Err() != nil:
+// checkChipWait gives a wait for chips up once the client has left.
+func checkChipWait(ctx context.Context, in *skerryv1.Instance) error {
+	if in.Spec.GetNpu() > 0 && instancerecord.AwaitsDevices(in) && clientOf(ctx).Err() != nil {
 		return &instanceio.Fault{Cause: ending.NoCapacity, Detail: "the start was given up while " + in.Detail}
-	case i.b.t.waitLog.due():
-		i.b.t.cfg.Log.Warn("containers are " + in.Detail)
 	}
 	return nil
 }
@@ -97,12 +89,4 @@ func (i instance) restore(ctx context.Context, why purpose) error {
 		}
 		return err
 	})
-}
-
-// everyMinute limits a warning whose text has figures that change.
-type everyMinute struct{ last atomic.Int64 }
-
-func (e *everyMinute) due() bool {
-	now := time.Now().Unix() / 60
-	return e.last.Swap(now) != now
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"skerry.internal/internal/adapter/e2b/internal/access"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/ending"
@@ -39,7 +40,7 @@ func (s *Service) start(r *http.Request, req *skerryv1.StartInstanceRequest) (*s
 	var in *skerryv1.Instance
 	fault, err := s.queue(r.Context(), req.Spec.Labels, func(waited bool) (err error) {
 		in, err = instanceio.Attempt(ctx, s.api.Instances, req, waited)
-		req.FirstUse = req.FirstUse && instanceio.LacksCapacity(err) // no runner has it
+		req.FirstUse = req.FirstUse && instanceio.StartedNothing(err)
 		return err
 	})
 	switch {
@@ -116,7 +117,7 @@ func (s *Service) serveHostPorts(in *skerryv1.Instance) {
 var fields = strings.NewReplacer("spec.labels", "metadata", "spec.env:", "envVars:", "spec.env.", "envVars.", "spec.timeoutS", "timeout", "timeoutS", "timeout", "spec.image: ", "",
 	"spec.cpus", "cpuCount", "spec.memory", "memoryMB", "spec.volumes", "volumeMounts", "spec.networkFilter.hosts", "network.allowOut", "networkFilter.hosts", "network.allowOut",
 	"spec.network", "the listener's network, or metadata.skerry.network", "spec.environmentId", "the template's environment, or metadata.skerry.environment",
-	"idempotencyKey", "Idempotency-Key")
+	"idempotencyKey", "Idempotency-Key", "npu: no ", "metadata."+access.LabelNPU+": no ", "runnerSelector", "metadata.skerry.selector")
 
 // atCapacity makes Harbor wait for a free place.
 const atCapacity = "you have reached the maximum number of concurrent sandboxes: "
@@ -130,6 +131,8 @@ func explain(err error) error {
 		e.Status, e.Message = http.StatusBadRequest, "the listener's runner, or metadata.skerry."+e.Message
 	case e.Status == http.StatusTooManyRequests && p.GetRetryable() || strings.Contains(p.GetLimit(), "instances") || p.GetReason() == problem.WaitingForPilot:
 		e.Status, e.Message = http.StatusTooManyRequests, atCapacity+e.Message
+	case p.GetReason() == problem.NoRunner && !p.GetRetryable() && e.Status == http.StatusServiceUnavailable:
+		e.Status = http.StatusBadRequest // no pool can ever serve it
 	case protocol.Gone(err):
 		e.Status = http.StatusNotFound
 	}
