@@ -205,13 +205,13 @@ func wireImages(c *Coordinator) {
 	finder := images.Finder{Links: c.links, Router: router, Index: index}
 	copier := images.NewCopier(c.node, finder, c.grants, c.logger)
 	c.locator = &instances.Locator{Finder: finder, Index: index, Copier: copier, Supplier: images.NewSupplier(copier)}
-	c.locator.Namer = &images.Namer{Store: c.node, Finder: finder, Supplier: c.locator.Supplier, Logger: c.logger}
+	c.locator.Namer = &images.Namer{Store: c.node, Finder: finder, Supplier: c.locator.Supplier, Quota: c.quota, Logger: c.logger}
 	c.router.Images = c.locator.Ensure
 	c.imageReplicas = &images.Replicas{Store: c.node, Links: c.links, Index: index, Copier: c.locator.Copier, Namer: c.locator.Namer, Placer: c.placer, Logger: c.logger,
 		Policy: c.cfg.Replication.Policy, Forget: c.locator.Forget, Behind: c.metrics.imagesBehind.Set}
 	mover := &instances.Mover{Store: c.node, Links: c.links, Router: router, Grants: c.grants, Logger: c.logger}
 	c.handover = instances.Handover{Mover: mover,
-		Volumes: &instances.PilotVolumes{Store: c.node, Links: c.links, File: filepath.Join(c.cfg.DataDir, "pilot-volumes.json"), Logger: c.logger}}
+		Volumes: &instances.PilotVolumes{Store: c.node, Links: c.links, Quota: c.quota, File: filepath.Join(c.cfg.DataDir, "pilot-volumes.json"), Logger: c.logger}}
 	c.holdings = instances.Holdings{Store: c.node, Links: c.links, Index: index, Mover: mover, Logger: c.logger}
 }
 
@@ -274,7 +274,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewUsageServiceHandler(&usage.Service{Store: c.node, Links: c.links}, opts...))
 	calls.Handle(rpc.NewStorageServiceHandler(storage, opts...))
 	calls.Handle(rpc.NewVolumeServiceHandler(&routing.VolumeService{Store: c.node, Links: c.links}, opts...))
-	calls.Handle(rpc.NewDefaultsServiceHandler(&defaults.Service{Store: c.node}, opts...))
+	calls.Handle(rpc.NewDefaultsServiceHandler(&defaults.Service{Store: c.node, Quota: c.quota}, opts...))
 	calls.Handle(rpc.NewWorkspaceServiceHandler(workspaces, opts...))
 	calls.Handle(rpc.NewRunnerServiceHandler(&runners.Service{Store: c.node, Links: c.links, Events: &c.events, Damage: c.replicator.Damage, Placer: c.placer, Holdings: c.holdings,
 		Dependents: c.locator.Supplier.Loans.Dependents, Version: c.version, Policy: c.cfg.Placement.Policy}, opts...))

@@ -10,12 +10,25 @@ import (
 // tables and indexes.
 const RecordBytes = 300
 
-// FamilyBytes adds up what the state keeps of an agent and all below it that they
-// make at will: tokens, timers, inboxes, transfers and artifacts, in bytes. It looks at each
-// record.
+// An image's name is also the key of several indexes, here and in the leader's memory. Each byte beyond usualNameBytes
+// therefore counts nameCopies times more. The others do not, so that a family can have 100,000 names of a usual length.
+const usualNameBytes, nameCopies = 128, 8
+
+// ImageNameBytes is what a name counts in FamilyBytes.
+func ImageNameBytes(n *raftlogv1.ImageName) int {
+	return proto.Size(n) + RecordBytes + nameCopies*max(len(n.GetName())-usualNameBytes, 0)
+}
+
+// FamilyBytes adds up what the state keeps of an agent and all below it that they make at will: tokens, timers, inboxes,
+// transfers, artifacts, tools' records and image names, in bytes. It looks at each record. Apply never reads it.
 func (r Reader) FamilyBytes(agent string) int {
 	sum := weigh(r.TokensOf(agent)) + weigh(r.TimersOf(agent)) + weigh(r.Entries(agent, 0, -1)) + weigh(r.TransfersOfAgent(agent)) + weigh(r.ArtifactsBy(agent))
 	sum += weigh(all[raftlogv1.Record](r.txn, tableRecords, indexAgent, agent))
+	for _, n := range r.imageNamesOf(agent) {
+		if n.GetImageId() != "" { // the leader limits the records of deleted names
+			sum += ImageNameBytes(n)
+		}
+	}
 	for _, child := range r.Children(agent) {
 		sum += weigh([]*raftlogv1.Agent{child}) + r.FamilyBytes(child.GetName())
 	}

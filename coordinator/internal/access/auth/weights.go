@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -39,28 +40,25 @@ type Quota struct {
 type weight struct {
 	bytes int
 	at    time.Time
+	// reserved is the most that the calls in flight may add. settled is closed and replaced when one of them ends.
+	reserved int
+	settled  chan struct{}
 }
 
-// add counts record for a family, or reports false when that has no room for it.
-func (w *Quota) add(view state.Reader, root string, size int) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+// weigh returns a family's sum, to which size is about to be added. It needs mu.
+func (w *Quota) weigh(root string, size int) *weight {
 	if w.of == nil || len(w.of) >= maxWeights {
 		w.of = make(map[string]*weight)
 	}
 	known := w.of[root]
 	if known == nil {
-		known = &weight{}
+		known = &weight{settled: make(chan struct{})}
 		w.of[root] = known
 	}
 	if age := w.Since(known.at); age > weighEvery || (known.bytes+size > w.Most && age > weighAgain) {
-		known.bytes, known.at = view.FamilyBytes(root), time.Now()
+		known.bytes, known.at = w.Store.Read().FamilyBytes(root), time.Now()
 	}
-	if known.bytes+size > w.Most {
-		return false
-	}
-	known.bytes += size
-	return true
+	return known
 }
 
 // MakeRoom refuses a record that an agent wants kept when there is too much of
@@ -70,10 +68,65 @@ func (w *Quota) MakeRoom(id Identity, record proto.Message) error {
 	if id.Role != skerryv1.RoleAgent {
 		return nil
 	}
-	view := w.Store.Read()
-	if w.add(view, view.Root(id.Subject), proto.Size(record)+state.RecordBytes) {
-		return nil
+	size := proto.Size(record) + state.RecordBytes
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	known := w.weigh(w.Store.Read().Root(id.Subject), size)
+	if known.bytes+size > w.Most {
+		return errFamilyFull()
 	}
-	return problem.Limit("", "64 MiB of timers, inbox entries, transfers, artifact records and tokens per top-level agent and its descendants",
-		"cancel timers (skerry timer cancel) or read the inboxes (skerry inbox), then retry in a few seconds")
+	known.bytes += size
+	return nil
+}
+
+// Reserve is MakeRoom for a call that learns the size of its records only when it can no longer refuse them. They take
+// at most so many bytes, and the caller passes settle what they took. It refuses only a family that is full. Calls that
+// might not all fit wait for each other, so a family exceeds its limit by at most one call.
+func (w *Quota) Reserve(ctx context.Context, id Identity, most int) (settle func(used int), _ error) {
+	if id.Role != skerryv1.RoleAgent {
+		return func(int) {}, nil
+	}
+	for {
+		known, retry, err := w.tryReserve(w.Store.Read().Root(id.Subject), most)
+		if err != nil {
+			return nil, err
+		}
+		if retry == nil {
+			return func(used int) { w.settle(known, most, used) }, nil
+		}
+		select {
+		case <-retry:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// tryReserve has reserved nothing if it returns a channel or an error.
+func (w *Quota) tryReserve(root string, most int) (_ *weight, retry <-chan struct{}, _ error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	known := w.weigh(root, most)
+	switch {
+	case known.bytes >= w.Most:
+		return nil, nil, errFamilyFull()
+	case known.bytes+known.reserved >= w.Most:
+		return nil, known.settled, nil
+	}
+	known.reserved += most
+	return known, nil, nil
+}
+
+func (w *Quota) settle(known *weight, reserved, used int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	known.reserved -= reserved
+	known.bytes += used
+	close(known.settled)
+	known.settled = make(chan struct{})
+}
+
+func errFamilyFull() error {
+	return problem.Limit("", "64 MiB of image names, timers, inbox entries, transfers, artifact records and tokens per top-level agent and its descendants",
+		"delete image names (skerry image delete), cancel timers (skerry timer cancel) or read the inboxes (skerry inbox), then retry in a few seconds")
 }

@@ -28,6 +28,7 @@ const maxBytes = 2048
 // Service implements skerry.v1.DefaultsService.
 type Service struct {
 	Store statestore.Store
+	Quota *auth.Quota
 	edits task.KeyLock // by agent
 }
 
@@ -68,6 +69,11 @@ func (s *Service) SetAgentDefaults(ctx context.Context, req *connect.Request[ske
 	}
 	if op.Defaults, err = proto.Marshal(d); err != nil {
 		return nil, err
+	}
+	if grows := len(op.Defaults) > len(agent.GetDefaults()); grows {
+		if err := s.Quota.MakeRoom(auth.Caller(ctx), op); err != nil {
+			return nil, err
+		}
 	}
 	if _, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetAgentDefaults{SetAgentDefaults: op}}); err != nil {
 		return nil, err

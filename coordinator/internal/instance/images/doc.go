@@ -17,6 +17,9 @@
 // No image is ever deleted because the state lacks its name. A deleted name therefore keeps a record,
 // until every runner has dropped it.
 //
+// Names count in bytes toward their family's records, and cache names toward a limit of their own (namequota.go). The
+// leader checks that before a runner stores a name, so the state machine refuses none, and names that exist always import.
+//
 // The names of a build's cache have no records, because each is a digest of its step. A registry's tag
 // has one only after a pull that may have left an older image on some runner.
 //

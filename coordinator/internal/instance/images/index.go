@@ -35,7 +35,7 @@ type Index struct {
 // NewIndex returns an empty Index.
 func NewIndex(store statestore.Store, connected links.Directory, damage *links.Damage) *Index {
 	return &Index{Names: newNames(store, damage), links: connected, runners: map[string]*inventory{}, unindexed: map[string]*links.Link{}, groups: pullGroups{}, pools: map[string]string{},
-		catalog: catalog{meanings: map[ownedName]map[string]*meaning{}, offered: map[layer]map[*inventory]struct{}{}}}
+		catalog: newCatalog()}
 }
 
 // connect adds a runner with its first report, which is nil if it sends none.

@@ -58,6 +58,8 @@ type indexedName struct {
 	name     string
 	given    time.Time
 	variants []string
+	// cacheBytes is what it counts if it is the name of a build's cache, and otherwise 0.
+	cacheBytes int
 }
 
 // heldLayer counts the uses of a layer on a runner. Public ones are by a registry's images and by pulls.
@@ -74,6 +76,8 @@ type meaning struct {
 	copies map[*inventory]namedCopy
 	// whole has those of the copies that are complete.
 	whole map[*inventory]*indexedImage
+	// cacheBytes is its part of catalog.cacheBytes.
+	cacheBytes int
 }
 
 type namedCopy struct {
@@ -87,6 +91,19 @@ type catalog struct {
 	meanings map[ownedName]map[string]*meaning
 	// offered has the runners with the tree of a layer from a registry.
 	offered map[layer]map[*inventory]struct{}
+	// cacheBytes adds up each agent's cache names. One that means an image on several runners counts once.
+	cacheBytes map[string]int
+}
+
+func newCatalog() catalog {
+	return catalog{meanings: map[ownedName]map[string]*meaning{}, offered: map[layer]map[*inventory]struct{}{}, cacheBytes: map[string]int{}}
+}
+
+func (c catalog) countCacheBytes(agent string, change int) {
+	c.cacheBytes[agent] += change
+	if c.cacheBytes[agent] == 0 {
+		delete(c.cacheBytes, agent)
+	}
 }
 
 // put sets an element of a nested map, and drop removes one.
@@ -108,7 +125,11 @@ func (c catalog) add(inv *inventory, m *skerryv1.IndexedImage) {
 	img := &indexedImage{id: m.GetId(), agent: m.GetAgent(), architecture: m.GetArchitecture(), names: []indexedName{{name: m.GetId()}}}
 	img.incomplete, img.reference = m.GetLoan() != nil, m.GetLoan().GetReference()
 	for _, n := range m.GetNames() {
-		img.names = append(img.names, indexedName{n.GetNormalized(), n.GetGiven().AsTime(), n.GetVariants()})
+		name := indexedName{name: n.GetNormalized(), given: n.GetGiven().AsTime(), variants: n.GetVariants()}
+		if n.GetCache() {
+			name.cacheBytes = recordBytes(img.agent, n.GetNormalized(), n.GetText())
+		}
+		img.names = append(img.names, name)
 	}
 	for _, stored := range m.GetLayers() {
 		l := layerOf(stored)
@@ -124,8 +145,9 @@ func (c catalog) add(inv *inventory, m *skerryv1.IndexedImage) {
 		key := ownedName{img.agent, n.name}
 		is := c.meanings[key][img.id]
 		if is == nil {
-			is = &meaning{copies: map[*inventory]namedCopy{}, whole: map[*inventory]*indexedImage{}}
+			is = &meaning{copies: map[*inventory]namedCopy{}, whole: map[*inventory]*indexedImage{}, cacheBytes: n.cacheBytes}
 			put(c.meanings, key, img.id, is)
+			c.countCacheBytes(img.agent, is.cacheBytes)
 		}
 		is.copies[inv] = namedCopy{img, n.given}
 		if !img.incomplete {
@@ -146,6 +168,7 @@ func (c catalog) remove(inv *inventory, img *indexedImage) {
 		key := ownedName{img.agent, n.name}
 		if is := c.meanings[key][img.id]; is != nil && !is.remove(inv) {
 			drop(c.meanings, key, img.id)
+			c.countCacheBytes(img.agent, -is.cacheBytes)
 		}
 	}
 }

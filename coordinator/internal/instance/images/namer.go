@@ -3,7 +3,6 @@ package images
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -11,24 +10,22 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/base/task"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
-	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-// maxFamilyNames limits the names of an agent and all below it. Calls in flight and imported names can exceed it.
-const maxFamilyNames = 100_000
 
 // Namer changes the names in the replicated state, and makes the runners' copies of them agree.
 type Namer struct {
 	Store    statestore.Store
 	Finder   Finder
 	Supplier *Supplier
+	Quota    *auth.Quota
 	Logger   *slog.Logger
 
 	// aligning is held, by agent and name, from reading a record until the runner has it.
@@ -51,9 +48,12 @@ func (n *Namer) change(ctx context.Context, op *raftlogv1.ChangeImageNames) erro
 // it records those that the runner gives during the call. It returns the image's other names.
 func (n *Namer) Give(ctx context.Context, to routing.Target, name string, store func() (*skerryv1.Image, error)) (others []string, _ error) {
 	index, agent := n.Finder.Index, to.Workspace.GetAgent()
-	if err := n.checkLimit(agent, name); err != nil {
+	settle, err := n.admit(ctx, agent, name)
+	if err != nil {
 		return nil, err
 	}
+	var given []string
+	defer func() { settle(given) }()
 	defer n.beginGiving(agentRunner{agent, to.Link.Name})()
 	before := index.Names.lastReport()
 	image, err := store()
@@ -63,7 +63,6 @@ func (n *Namer) Give(ctx context.Context, to routing.Target, name string, store 
 	if err := index.Read(ctx, to.Link); err != nil && name == "" { // only the index knows an archive's names
 		return nil, err
 	}
-	var given []string
 	if name != "" {
 		given = append(given, name)
 	}
@@ -77,16 +76,6 @@ func (n *Namer) Give(ctx context.Context, to routing.Target, name string, store 
 		}
 	}
 	return others, n.record(ctx, to, image, given)
-}
-
-func (n *Namer) checkLimit(agent, name string) error {
-	view := n.Store.Read()
-	exists := view.ImageName(agent, normalized(name), "").GetImageId() != ""
-	if exists || view.FamilyImageNames(view.Root(agent)) < maxFamilyNames {
-		return nil
-	}
-	e := problem.Limit("name", fmt.Sprint(maxFamilyNames, " image names of an agent and its children"), "")
-	return e.Suggest("delete a name with %s, or reuse one", action.DeleteImage)
 }
 
 func (n *Namer) beginGiving(key agentRunner) (end func()) {

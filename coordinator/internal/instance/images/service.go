@@ -155,6 +155,11 @@ func (s Service) TagImage(ctx context.Context, req *connect.Request[skerryv1.Tag
 		}
 		return res.Msg.GetImage(), nil
 	}
+	if req.Msg.GetCache() {
+		if err := s.Namer.admitCacheName(ctx, req.Msg.GetName()); err != nil {
+			return nil, err
+		}
+	}
 	if req.Msg.GetCache() || req.Msg.GetName() == "" {
 		_, err := tag()
 		index.Changed(ctx, to.Link)

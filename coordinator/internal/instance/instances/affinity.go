@@ -62,6 +62,7 @@ func (s *Starter) withVolume(ctx context.Context, a affinity, name string) (affi
 	switch {
 	case runner == "":
 		a.founds = true
+		return a, s.admitVolume(ctx, name)
 	case s.Store.Read().Runner(runner).GetStorageOnly():
 		v := &storedVolume{agentKey: agentKey{auth.Caller(ctx).Subject, name}, storage: runner}
 		a.founds, a.stored = true, append(a.stored, v)

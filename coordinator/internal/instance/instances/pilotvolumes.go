@@ -13,6 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/base/task"
 	"skerry.internal/coordinator/internal/fleet/links"
@@ -34,6 +35,7 @@ const pilotVolumeKind = "pilot_volume"
 type PilotVolumes struct {
 	Store statestore.Store
 	Links links.Directory
+	Quota *auth.Quota
 	// File is where releases up to c85bef22 kept the list.
 	File   string
 	Logger *slog.Logger
@@ -102,6 +104,28 @@ func (p *PilotVolumes) expect(ctx context.Context, to *links.Link, agent string,
 	return done, nil
 }
 
+// admit returns an error if the caller's family has no room for the records of a start's new volumes on a pilot.
+func (p *PilotVolumes) admit(ctx context.Context, runner string, names []string) error {
+	view, caller := p.Store.Read(), auth.Caller(ctx)
+	if view.Pilot(runner) == nil {
+		return nil
+	}
+	for _, name := range names {
+		v := pilotVolume{caller.Subject, name}
+		if instancerecord.IsCacheVolume(name) || recordedPilot(view, v) != "" {
+			continue
+		}
+		if err := p.Quota.MakeRoom(caller, v.record(runner)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v pilotVolume) record(pilot string) *raftlogv1.Record {
+	return &raftlogv1.Record{Scope: v.scope(), Kind: pilotVolumeKind, Name: v.name, Agent: v.agent, Value: []byte(pilot)}
+}
+
 // recordArrival does nothing for a runner that is no pilot.
 func (p *PilotVolumes) recordArrival(ctx context.Context, v pilotVolume, runner string) error {
 	if p.Store.Read().Pilot(runner) == nil {
@@ -124,8 +148,7 @@ func (p *PilotVolumes) put(ctx context.Context, v pilotVolume, pilot string) err
 	if recordedPilot(p.Store.Read(), v) == pilot {
 		return nil
 	}
-	record := &raftlogv1.Record{Scope: v.scope(), Kind: pilotVolumeKind, Name: v.name, Agent: v.agent, Value: []byte(pilot)}
-	_, err := p.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_PutRecord{PutRecord: &raftlogv1.PutRecord{Record: record}}})
+	_, err := p.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_PutRecord{PutRecord: &raftlogv1.PutRecord{Record: v.record(pilot)}}})
 	return err
 }
 

@@ -310,6 +310,9 @@ func (s *Starter) send(ctx context.Context, to routing.Target, req *skerryv1.Sta
 		req.WaitMs = proto.Uint32(0) // see startAndAwaitHealth
 	}
 	key := req.GetIdempotencyKey()
+	if err := s.Handover.Volumes.admit(ctx, to.Link.Name, instancerecord.NamedVolumes(req.GetSpec())); err != nil {
+		return nil, err
+	}
 	done, err := s.Handover.Volumes.expect(ctx, to.Link, auth.Caller(ctx).Subject, instancerecord.NamedVolumes(req.GetSpec())...)
 	if err != nil {
 		return nil, err
