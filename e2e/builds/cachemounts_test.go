@@ -6,6 +6,7 @@ import (
 
 	"skerry.internal/e2e/internal/coldtest"
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/e2e/internal/dockertest"
 	"skerry.internal/internal/testkit/imagetest"
 )
 
@@ -115,4 +116,19 @@ func TestABuildKeepsItsCacheMountInAPool(t *testing.T) {
 		echo $(cat log? | grep -c '^saw filled') filled; grep -h ^skerry: log? || true; skerry instance list | wc -l`, "8 filled\n1\n")
 	u.Dockerfile(fmt.Sprintf(fillThenRead, "", pauses))
 	u.Expect("flags='--runner cpu --timeout 10m'; "+pausedBuild+`admin runner cordon $(home); resume; finish`, "0 ran-filler ran-filler saw filled.\n")
+}
+
+//skerry:test needs=docker
+func TestDockerBuildsShareACachedStepAndItsCacheMount(t *testing.T) {
+	t.Parallel()
+	coldtest.RequireFUSE(t)
+	a := devtest.NewApartWith(t, "", "images: {on_demand_min_bytes: 0}\n", "one", "two")
+	l := dockertest.Listen(t, []string{"SKERRY_ENDPOINT=" + a.Ready.Endpoint, "SKERRY_TOKEN=" + userOf(t, a, "one").Token})
+	devtest.WriteFile(t, l.Dir+"/Dockerfile", `FROM busybox:1
+RUN --mount=type=cache,target=/c echo filled >/c/f
+ARG N
+RUN --mount=type=cache,target=/c echo saw $(cat /c/f) in $N
+`)
+	l.Expect(`for n in $(seq 8); do docker build --build-arg N=$n . >log$n 2>&1 & done; wait
+		echo $(cat log? | grep -c 'saw filled in') filled; skerry instance list | wc -l`, "8 filled\n1\n")
 }

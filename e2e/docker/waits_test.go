@@ -86,3 +86,31 @@ func TestStartsThatNothingCanServeFail(t *testing.T) {
 		t.Errorf("%d of the requests count as the cluster's faults", faults)
 	}
 }
+
+//skerry:test needs=docker,dockerd
+func TestMissingChipsFailAsOnDocker(t *testing.T) {
+	t.Parallel()
+	const script = `for flags in '--gpus 1' '--gpus all' '--gpus 1,driver=nvidia,capabilities=compute' '--device /dev/davinci0'; do
+			fails docker run --name job $flags $IMAGE true | grep -o '^[0-9]\+ \|could not select.*\]\]\|error gathering.*directory'
+			docker inspect -f '{{.State.Status}} {{.State.ExitCode}}' job; docker rm job
+		done`
+	reference := dockertest.Reference(t, "IMAGE=box:1")
+	reference.Load("box:1", imagetest.Bash(t))
+	want := reference.Shell(script)
+	if got := dockertest.New(t, "", nil).Shell(script); got != want || !strings.Contains(want, "could not select") {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestTheE2BListenerSaysWhyASandboxWaits(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewE2B(t, "instances: {max: 1, reserve_percent: 0}", "")
+	occupant := a.Start(&skerryv1.InstanceSpec{})
+	created := make(chan error, 1)
+	go func() { created <- (&e2btest.Harness{URL: a.Base(), Key: a.Token}).Call("POST /sandboxes", "{}", nil) }()
+	a.D.Said(`sandboxes are waiting for capacity: .*instances.max`)
+	occupant.Halt()
+	if err := <-created; err != nil {
+		t.Error(err)
+	}
+}
