@@ -17,6 +17,7 @@ import (
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // startAs starts an instance under a new key, as a listener does. stillNew is its rule for keeping first_use.
@@ -272,5 +273,23 @@ func TestAStartThatNothingCanServeFailsAtOnce(t *testing.T) {
 			refused(t, ann, chips(), "npu", false)
 			refused(t, ann, labels(), "runnerSelector", false)
 		})
+	})
+}
+
+func TestACommandThatNothingCanServeIsNotRetryable(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := startSite(t, 1, "a", "b")
+		api := rpc.NewExecutionServiceClient(bearer{s.fleet, s.mustToken(skerryv1.RoleAgent, "ann")}, fleetURL)
+		refused := func(o *skerryv1.RunOptions, retryable bool) {
+			t.Helper()
+			_, err := try(t, api.RunShell, &skerryv1.RunShellRequest{Command: "true", Options: o})
+			if p := problem.Of(err); p.GetReason() != problem.NoRunner || p.GetRetryable() != retryable {
+				t.Errorf("want retryable=%v: %v", retryable, p)
+			}
+		}
+		refused(&skerryv1.RunOptions{Npu: 1}, false)
+		refused(&skerryv1.RunOptions{RunnerSelector: []string{"kind=none"}}, false)
+		s.lose(s.hosts["b"])
+		refused(&skerryv1.RunOptions{Npu: 1}, true)
 	})
 }

@@ -139,11 +139,31 @@ func (s *Placer) placeAgent(view state.Reader, id auth.Identity, w Request) (str
 	if name := checks.Best(runners, relaxed); name != "" {
 		return "", w.needs.Check(w.prefix, runners[slices.IndexFunc(runners, func(r fit.Runner) bool { return r.Name == name })])
 	}
-	return "", NoneEligible(checks.Place(runners, req).Rejected)
+	rejected := checks.Place(runners, req).Rejected
+	lasting := s.isLasting(rejected, req)
+	refusal := noneEligible(rejected)
+	refusal.Retryable = !lasting
+	return "", refusal
+}
+
+// isLasting reports whether some runner executes, and all that do lack labels or chips whatever their state.
+func (s *Placer) isLasting(rejected []fit.Rejection, req fit.Request) (lasting bool) {
+	for _, why := range rejected {
+		switch l := s.Links.Get(why.Runner); {
+		case why.Reason == fit.OutOfScope, why.Reason == fit.Storage:
+		case why.Reason == fit.Label, why.Reason == fit.NPU && l != nil && l.LacksChips(req.NPU):
+			lasting = true
+		default:
+			return false
+		}
+	}
+	return lasting
 }
 
 // NoneEligible reports why placement found no runner.
-func NoneEligible(rejected []fit.Rejection) error {
+func NoneEligible(rejected []fit.Rejection) error { return noneEligible(rejected) }
+
+func noneEligible(rejected []fit.Rejection) *problem.Error {
 	e := problem.New(connect.CodeUnavailable, problem.NoRunner, "", "no runner is up").
 		Suggest("start a runnerd, or wait until one is up (%s); if the token has a runner scope, check that it matches a runner", action.ListRunners).Retry()
 	// Of runners outside of the token's scope nothing is told.

@@ -62,16 +62,9 @@ func (s *Scheduler) unsatisfiable(ctx context.Context, q *search) error {
 // lastingRejection is zero if a runner may take the work at some time.
 func (s *Scheduler) lastingRejection(h host, work *fit.Work) fit.Rejection {
 	why, link := everFits.Reject(&h.Host, work), s.Links.Get(h.Name)
-	chipsUnknown := link == nil || h.Capacity == nil
-	if why.Reason != "" || chipsUnknown {
+	mayHaveChips := link == nil || !link.LacksChips(work.NPU)
+	if why.Reason != "" || mayHaveChips {
 		return why
-	}
-	var installed uint32
-	for _, group := range link.Inventory().Scheduling.GetChips() {
-		installed += group.GetCount()
-	}
-	if installed >= work.NPU {
-		return fit.Rejection{}
 	}
 	return fit.Instance.Without(fit.Cordoned, fit.Draining).Reject(&h.Host, work)
 }
