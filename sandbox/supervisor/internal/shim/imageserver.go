@@ -34,11 +34,7 @@ func launchServed(dir string, spec *wire.Spec, server *ondemand.Server) (l launc
 	defer server.Socket.Close()
 	// This thread can wait for the server's first responses.
 	overdue := time.AfterFunc(wire.SetupLimit, func() { _ = unix.Kill(server.PID, unix.SIGKILL) })
-	if os.Geteuid() != 0 {
-		l, err = launch(dir, spec, server.Socket)
-	} else if err = mountServed(spec, server); err == nil {
-		l, err = launch(dir, spec, nil)
-	}
+	l, err = launch(dir, spec, server.Socket)
 	overdue.Stop()
 	if err != nil {
 		server.Kill()
@@ -46,11 +42,18 @@ func launchServed(dir string, spec *wire.Spec, server *ondemand.Server) (l launc
 	return l, err
 }
 
-func mountServed(spec *wire.Spec, server *ondemand.Server) error {
+// mountServed mounts a served image if the shim is root's. It must follow openMapped: the image can be
+// below the source of a bind, and the kernel refuses to map the owners of a tree that has a FUSE mount.
+func mountServed(t *fdTable, spec *wire.Spec) error {
+	if t.imageServer == nil || os.Geteuid() != 0 {
+		return nil
+	}
+	socket := t.imageServer
+	t.imageServer = nil
 	if _, err := enterStage(""); err != nil {
 		return err
 	}
-	return notMounted(ondemand.Mount(server.Socket, ondemand.Device, spec.OnDemand.Dir))
+	return notMounted(ondemand.Mount(socket, ondemand.Device, spec.OnDemand.Dir))
 }
 
 // mountInEntry returns a host command whose "runnerd-shim enter" mounts the image, if nothing else does.

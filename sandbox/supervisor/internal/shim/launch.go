@@ -46,6 +46,9 @@ func launch(dir string, spec *wire.Spec, imageServer *os.File) (l launched, err 
 	if err != nil {
 		return l, err
 	}
+	if err := mountServed(table, spec); err != nil {
+		return l, err
+	}
 	root, err := prepareEmulated(table, spec)
 	if err != nil {
 		return l, err
