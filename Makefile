@@ -127,14 +127,15 @@ COMMIT :=
 DRY :=
 SUITE :=
 STEPS :=
+CONDITION :=
 # The seed of suitetest.Sample. An empty seed tests all cases.
 SAMPLE = $(if $(RUN),,1)
 # Property tests get a random seed only in the long suites.
 test test-all test-selected test-coverage quick race: export RAPID_SEED ?= 1
-RUN_SAMPLE = SKERRY_SAMPLE='$(SAMPLE)' $(RUN_TESTS) -tags '$(TAGS)' $(if $(RUN),-name '$(value RUN)')
+RUN_SAMPLE = SKERRY_SAMPLE='$(SAMPLE)' $(RUN_TESTS) -tags '$(TAGS)' -condition '$(CONDITION)' $(if $(RUN),-name '$(value RUN)')
 CHANGE = -base '$(BASE)' -commit '$(COMMIT)' $(if $(DRY),-n)
 # Tests that the caller selects run even if they are declared slow.
-SELECTED := $(RUN)$(TAGS)$(filter-out ./...,$(PACKAGES))
+SELECTED := $(RUN)$(TAGS)$(CONDITION)$(filter-out ./...,$(PACKAGES))
 
 .PHONY: build-testrun build-tests
 build-testrun:
@@ -145,7 +146,7 @@ build-tests: build build-testrun
 
 .PHONY: test
 test: OWN_TMP = $(if $(SELECTED),1)
-test: $(if $(SELECTED),build-tests,build build-testrun) ## Run the unit tests and one journey for each feature (RUN=NAME or PACKAGES=./cas for any test)
+test: $(if $(SELECTED),build-tests,build build-testrun) ## Run the unit tests and one journey for each feature (RUN=NAME or PACKAGES=./cas for any test; CONDITION=cold)
 	@go mod download
 	@$(RUN_SAMPLE) $(if $(SELECTED),,-part quick) $(PACKAGES)
 
@@ -178,7 +179,7 @@ quick: $(if $(DRY),build-testrun,build-tests bin/tools/golangci-lint) ## Lint an
 	@GOFLAGS="$$(go env GOFLAGS) -trimpath" $(RUN_SAMPLE) -plan quick $(CHANGE) -lint deploy/scripts/lint-files.sh ./...
 
 # The suite NAME is the target test-NAME.
-LONG_SUITES := install wheel hosts fresh sample load newest harness services docker docker-tools campaign slurm slurm-vm kubernetes stack model vm old-kernel density nfs packages site-calls site
+LONG_SUITES := install wheel hosts fresh sample load cold restarted newest harness services docker docker-tools campaign slurm slurm-vm kubernetes stack model vm old-kernel density nfs packages site-calls site
 RELEASE_STEPS := check-generated lint compat cross test test-all race $(addprefix test-,$(LONG_SUITES))
 SUITES := $(LONG_SUITES) slow tools podman
 UNKNOWN_SUITES = $(filter-out $(SUITES),$(SUITE))
@@ -193,6 +194,12 @@ test-slow test-tools: test-all
 test-sample: SAMPLE := $(shell echo $$RANDOM)
 test-sample: build-tests #: Run all packages with a random sample of crash points and backends
 	@$(RUN_SAMPLE) $(PACKAGES)
+
+test-cold: #: Run the end-to-end tests with every image loaded on demand over a slow link (as root)
+	@$(MAKE) --no-print-directory test CONDITION=cold
+
+test-restarted: #: Run the end-to-end tests with daemons that restart between calls (as root)
+	@$(MAKE) --no-print-directory test CONDITION=restarted
 
 test-fresh: #: Run make demo and make test on a minimal Debian system with empty Go caches (as root)
 	@deploy/scripts/setup.sh fresh

@@ -103,9 +103,10 @@ var mayImport = map[string][]string{
 	"e2e":         apiUser("testkit"),
 }
 
-// isTestRunnersToolList allows the program that runs the tests to know the tools that they declare.
+// isTestRunnersToolList allows the program that runs the tests to know the tools and conditions that they declare.
 func isTestRunnersToolList(importer, dep string) bool {
-	return importer == module+"deploy/testrun" && dep == module+"internal/testkit/tooltest"
+	isList := dep == module+"internal/testkit/tooltest" || dep == module+"internal/testkit/condition"
+	return importer == module+"deploy/testrun" && isList
 }
 
 func TestImportRules(t *testing.T) {

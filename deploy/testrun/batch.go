@@ -19,11 +19,13 @@ type batch struct {
 	began time.Time
 	// subtests is appended to each job's pattern.
 	subtests string
+	// tallies has one for each condition of the jobs.
+	tallies []*tally
 	// finished is called for one job at a time, if it is set.
 	finished func(*job, *result) error
 }
 
-func (o options) prepare(jobs []*job) (*batch, error) {
+func (o options) prepare(jobs []*job, tallies ...*tally) (*batch, error) {
 	if len(jobs) == 0 {
 		return nil, errors.New("no test is selected")
 	}
@@ -37,7 +39,7 @@ func (o options) prepare(jobs []*job) (*batch, error) {
 		}
 	}
 	fmt.Printf("built the test binaries in %.0f s\n", time.Since(began).Seconds())
-	return &batch{options: o, queue: jobs, began: began}, nil
+	return &batch{options: o, queue: jobs, tallies: tallies, began: began}, nil
 }
 
 func (o options) install(tools []string) error {
@@ -83,11 +85,20 @@ func (b *batch) run() (results []*result, err error) {
 	if !summarize(os.Stdout, results, time.Since(b.began)) {
 		err = errors.Join(err, errors.New("a test failed, or none ran"))
 	}
+	for _, counts := range b.tallies {
+		counts.print(os.Stdout)
+		err = errors.Join(err, counts.verify())
+	}
 	return results, err
 }
 
 func (b *batch) report(j *job, r *result) error {
 	r.print(os.Stdout)
+	for _, counts := range b.tallies {
+		if counts.condition == j.condition {
+			counts.add(r)
+		}
+	}
 	err := b.ci.record(r)
 	if b.finished != nil {
 		err = errors.Join(err, b.finished(j, r))

@@ -16,7 +16,7 @@ import (
 // it applies to each test of the package.
 const directive = "//skerry:test"
 
-const validWords = "slow, quick, alone, norace or needs=TOOL,TOOL"
+const validWords = "slow, quick, alone, norace, needs=TOOL,TOOL or exempt=CONDITION: REASON"
 
 // looksLikeDirective also matches the usual misspellings.
 var looksLikeDirective = regexp.MustCompile(`^//(\s*skerry:test|skerry:|\w+:test\b)`).MatchString
@@ -33,6 +33,8 @@ type declaration struct {
 	noRace bool
 	// needs has the names of tools in tooltest.Files.
 	needs []string
+	// exemptions has the conditions that cannot apply to the test.
+	exemptions []string
 }
 
 func parseDeclaration(doc *ast.CommentGroup) (d declaration, err error) {
@@ -50,13 +52,23 @@ func parseDeclaration(doc *ast.CommentGroup) (d declaration, err error) {
 		if len(words) == 1 {
 			return d, fmt.Errorf("%s declares nothing; add %s, or remove the line", directive, validWords)
 		}
-		for _, word := range words[1:] {
-			if err := d.set(word); err != nil {
-				return d, err
-			}
+		if err := d.setAll(words[1:]); err != nil {
+			return d, err
 		}
 	}
 	return d, nil
+}
+
+func (d *declaration) setAll(words []string) error {
+	for i, word := range words {
+		if strings.HasPrefix(word, exemptWord) {
+			return d.exempt(strings.TrimPrefix(strings.Join(words[i:], " "), exemptWord))
+		}
+		if err := d.set(word); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (d *declaration) set(word string) error {
@@ -85,6 +97,7 @@ func (d *declaration) set(word string) error {
 // under combines a test's declaration with that of its TestMain. A test that needs a tool or runs alone is slow.
 func (d declaration) under(main declaration) (declaration, error) {
 	d.needs = slices.Compact(slices.Sorted(slices.Values(slices.Concat(d.needs, main.needs))))
+	d.exemptions = slices.Concat(d.exemptions, main.exemptions)
 	d.alone = d.alone || main.alone
 	d.noRace = d.noRace || main.noRace || d.alone
 	d.slow = d.slow || d.alone || len(d.needs) > 0

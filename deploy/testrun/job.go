@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"skerry.internal/internal/testkit/condition"
 	"skerry.internal/internal/testkit/tooltest"
 )
 
@@ -15,6 +16,8 @@ import (
 type job struct {
 	tests []*testCase
 	race  bool
+	// condition is empty in an ordinary run.
+	condition string
 	// hits is the file for the marks of instrumented programs, or empty.
 	hits string
 
@@ -62,6 +65,9 @@ func (j *job) title() string {
 	if j.race {
 		title += " (race)"
 	}
+	if j.condition != "" {
+		title += " (" + j.condition + ")"
+	}
 	return title
 }
 
@@ -77,7 +83,7 @@ func (j *job) pattern() string {
 // environment returns the variables of the job's binary.
 func (j *job) environment(checkTools bool) []string {
 	// By default, each program with the race detector sleeps for a second when it exits.
-	env := append(os.Environ(), "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
+	env := append(os.Environ(), "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"), condition.Env+"="+j.condition)
 	if !checkTools {
 		return env
 	}

@@ -33,6 +33,7 @@ type options struct {
 	// Which tests run.
 	packages              []string
 	part, run, skip, name string
+	condition             string
 	plan, base, commit    string
 	linter                string
 	dry, listSuites       bool
@@ -69,6 +70,7 @@ func parseFlags() (o options, err error) {
 	flag.StringVar(&o.run, "run", "", "run only the tests that match this regular expression")
 	flag.StringVar(&o.skip, "skip", "", "leave out the tests that match this regular expression")
 	flag.StringVar(&o.name, "name", "", "run only this test, or TEST/SUBTEST")
+	flag.StringVar(&o.condition, "condition", "", "run the end-to-end tests among the selected under this condition")
 	flag.StringVar(&o.plan, "plan", "", "select tests for a change: quick for the uncommitted one or the last commit, ci for all since "+landedFile)
 	flag.StringVar(&o.base, "base", "", "with -plan: take all changes since this revision")
 	flag.StringVar(&o.commit, "commit", "", "with -plan: take the files of this commit")
@@ -108,12 +110,20 @@ func (o options) main() error {
 	return o.runPart(all, known)
 }
 
+func (o options) prepareTests(tests []*testCase, known *coverage) (*batch, error) {
+	jobs, tallies, err := o.jobsFor(tests, known)
+	if err != nil {
+		return nil, err
+	}
+	return o.prepare(jobs, tallies...)
+}
+
 func (o options) runPart(all []*goPackage, known *coverage) error {
 	tests, err := o.selectPart(all)
 	if err != nil {
 		return err
 	}
-	b, err := o.prepare(jobsOf(tests, o.race, known))
+	b, err := o.prepareTests(tests, known)
 	if err != nil {
 		return err
 	}
@@ -127,7 +137,7 @@ func (o options) runNamed(all []*goPackage, known *coverage) error {
 	if err != nil {
 		return err
 	}
-	b, err := o.prepare(jobsOf(tests, o.race, known))
+	b, err := o.prepareTests(tests, known)
 	if err != nil {
 		return err
 	}
@@ -155,7 +165,8 @@ func (o options) runPlan(all []*goPackage, known *coverage) error {
 		return nil
 	}
 	// The linter starts after the build, so that nothing is compiled twice.
-	b, err := o.prepare(p.jobs())
+	jobs, tallies := p.jobs()
+	b, err := o.prepare(jobs, tallies...)
 	if err != nil {
 		return err
 	}

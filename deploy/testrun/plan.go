@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -52,6 +53,8 @@ type plan struct {
 
 	reasons map[*testCase]string
 	suites  []suite
+	// under has the tests that are selected for each condition.
+	under map[string][]*testCase
 	// spent is the estimated length of the run.
 	spent time.Duration
 
@@ -102,6 +105,8 @@ func (p *plan) fillCI(round int) {
 	p.add(becausePackage, mandatoryLimit, testsOf(p.all, func(t *testCase) bool { return !t.slow && p.races(t) }))
 	// A package's tests with tools take too long to run for each change to it. They run if they execute the change.
 	p.add(becausePackage, mandatoryLimit, testsOf(p.all, func(t *testCase) bool { return t.slow && len(t.needs) == 0 && p.inChangedPackage(t) }))
+
+	p.addConditions(mandatoryLimit, round)
 
 	beforeSuites := p.spent
 	p.addSuites(mandatoryLimit)
@@ -178,11 +183,16 @@ func rotation(tests []*testCase, round int) []*testCase {
 	return slices.Concat(tests[start:], tests[:start])
 }
 
-func (p *plan) jobs() (jobs []*job) {
+func (p *plan) jobs() (jobs []*job, tallies []*tally) {
 	for _, race := range []bool{true, false} {
 		tests := testsOf(p.all, func(t *testCase) bool { return p.reasons[t] != "" && p.races(t) == race })
 		jobs = append(jobs, jobsOf(tests, race, p.known)...)
 	}
+	for _, name := range slices.Sorted(maps.Keys(p.under)) {
+		more, counts := jobsUnder(name, p.under[name], p.known)
+		jobs = append(jobs, more...)
+		tallies = append(tallies, counts)
+	}
 	sortByCost(jobs, p.known)
-	return jobs
+	return jobs, tallies
 }

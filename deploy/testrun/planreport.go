@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -17,6 +18,9 @@ func (p *plan) print(w io.Writer, all bool) {
 		printCounts(w, "run, "+reason, testsOf(p.all, func(t *testCase) bool { return p.reasons[t] == reason }))
 	}
 	printCounts(w, "of all these, with the race detector", testsOf(p.all, func(t *testCase) bool { return p.reasons[t] != "" && p.races(t) }))
+	for _, name := range slices.Sorted(maps.Keys(p.under)) {
+		printCounts(w, "run under the condition "+name, testsOf(p.all, func(t *testCase) bool { return t.runsUnder(name) && slices.Contains(p.under[name], t) }))
+	}
 	for _, s := range p.suites {
 		fmt.Fprintf(w, "run: make %s\n", s.target)
 	}

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"skerry.internal/internal/testkit/condition"
 )
 
 // result is the outcome of one package.
@@ -30,6 +32,8 @@ type test struct {
 	paused  bool
 	seconds float64
 	output  []string
+	// conditionEffect is the test's evidence that its condition took effect.
+	conditionEffect string
 }
 
 var (
@@ -47,6 +51,7 @@ func parse(name string, events []byte) *result {
 	for line := range bytes.Lines(events) {
 		var e struct {
 			Action, Test, Output string
+			Key, Value           string
 			Elapsed              float64
 		}
 		if r.err = json.Unmarshal(line, &e); r.err != nil {
@@ -62,6 +67,10 @@ func parse(name string, events []byte) *result {
 			t.outcome, t.seconds = e.Action, e.Elapsed
 		case "pause", "cont":
 			t.paused = e.Action == "pause"
+		case "attr":
+			if e.Key == condition.EffectAttr {
+				t.conditionEffect = e.Value
+			}
 		case "output":
 			if !framing.MatchString(e.Output) {
 				t.output = append(t.output, strings.TrimSuffix(e.Output, "\n"))

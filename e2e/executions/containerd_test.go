@@ -51,6 +51,8 @@ func TestContainerdExecutions(t *testing.T) {
 
 // The daemon and containerd are both killed while an execution prints: it runs
 // on, its log has every line once, its exit code is right (I2, F05).
+//
+//skerry:test exempt=restarted: it stops containerd, which the daemon needs to start
 func TestI2ContainerdExecutionSurvivesKill9(t *testing.T) {
 	t.Parallel()
 	d, ctrd := devtest.NewContainerdDev(t, "")

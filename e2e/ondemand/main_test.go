@@ -8,5 +8,5 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 )
 
-//skerry:test slow
+//skerry:test slow exempt=cold: its tests choose and inspect their own lenders
 func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }

@@ -49,7 +49,7 @@ exit`
 // errMissing is why Slurm cannot run here, or nil.
 var errMissing error
 
-//skerry:test needs=slurm
+//skerry:test needs=slurm exempt=cold,restarted: its tests start their daemons from the manual's commands and from Slurm jobs
 func TestMain(m *testing.M) {
 	if os.Getenv(insideVariable) != "" {
 		os.Exit(m.Run())

@@ -108,9 +108,27 @@ type Apart struct {
 	Nodes map[string]*Process
 	More  map[string]string // configuration of runners by name
 	CA    *Client           // as admin
+
+	// gatedApart is set under a condition.
+	gatedApart *gatedApart
 }
 
 func NewApart(t *testing.T, more string, names ...string) *Apart {
+	t.Helper()
+	a := startCoordinator(t, more)
+	a.applyCondition()
+	a.CA = a.Client(a.Ready.Token)
+	for _, name := range names {
+		a.Node(name)
+	}
+	for _, name := range names {
+		a.Up(name)
+	}
+	return a
+}
+
+// startCoordinator returns when the coordinator has written its admin's token.
+func startCoordinator(t *testing.T, more string) *Apart {
 	t.Helper()
 	a := &Apart{Dev: &Dev{T: t}, T: t, Dir: t.TempDir(), api: FreePort(t), Nodes: map[string]*Process{}}
 	if err := os.Chmod(a.Dir, 0o755); err != nil {
@@ -126,13 +144,6 @@ func NewApart(t *testing.T, more string, names ...string) *Apart {
 		a.Ready.Token = strings.TrimSpace(string(b))
 		return err == nil
 	})
-	a.CA = a.Client(a.Ready.Token)
-	for _, name := range names {
-		a.Node(name)
-	}
-	for _, name := range names {
-		a.Up(name)
-	}
 	return a
 }
 
@@ -166,6 +177,7 @@ func (a *Apart) Node(name string, wrapper ...string) {
 	a.Nodes[name] = &Process{T: a.T, Name: "runnerd", Wrapper: wrapper, Args: []string{"--config", WriteFile(a.T, a.Dir+"/"+name+".yaml",
 		fmt.Sprintf("data_dir: %[1]s/%[2]s\nname: %[2]s\ncoordinators: [http://%[3]s]\ntoken_file: %[4]s\nmetrics_listen: \"\"\nlog: {level: debug}\n%[5]s", a.Dir, name, a.api,
 			WriteFile(a.T, a.Dir+"/"+name+".token", secret), a.More[name]))}}
+	a.gatedApart.adopt(name, a.Nodes[name])
 	a.Nodes[name].Start()
 }
 

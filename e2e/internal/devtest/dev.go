@@ -1,6 +1,7 @@
 package devtest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -80,10 +81,16 @@ type Dev struct {
 	Suffix string
 	Cmd    *exec.Cmd
 	Log    Output
-	Ready  struct {
-		Endpoint, Token, MetricsURL, E2BURL string
-		PID                                 int
-	}
+	Ready  Ready
+
+	// gated is set under a condition.
+	gated *gatedDev
+}
+
+// Ready is what skerry dev reports when it accepts calls.
+type Ready struct {
+	Endpoint, Token, MetricsURL, E2BURL string
+	PID                                 int
 }
 
 // New starts skerry dev. Its data lies below a directory that sandbox users
@@ -134,31 +141,41 @@ func (d *Dev) Env() []string {
 
 func (d *Dev) Start() {
 	d.T.Helper()
-	file := filepath.Join(d.Dir, "ready.json")
-	_ = os.Remove(file)
-	d.Cmd = exec.Command(filepath.Join(BinDir, "skerry"), "dev", "--data", filepath.Join(d.Dir, "data"), "--listen", "127.0.0.1:0", "--ready-file", file)
-	d.Cmd.Args = append(d.Cmd.Args, d.Args...)
-	if len(d.Wrapper) > 0 {
-		d.Cmd = exec.Command(d.Wrapper[0], slices.Concat(d.Wrapper[1:], d.Cmd.Args)...)
+	if activeCondition != "" {
+		d.startGated()
+		return
 	}
-	d.Cmd.Env = append(d.Env(), d.Extra...)
-	d.Cmd.Stderr = &d.Log
-	if err := d.Cmd.Start(); err != nil {
+	ready, err := d.launch(nil, nil, nil)
+	if err != nil {
 		d.T.Fatal(err)
 	}
-	d.UntilStarted(d.Cmd, "skerry dev is ready", func() bool {
-		b, err := os.ReadFile(file)
-		if errors.Is(err, fs.ErrNotExist) {
-			return false
+	d.Ready = ready
+}
+
+// launch starts the daemon and waits until it is ready. The wrapper goes around the test's, and the arguments and variables override the test's.
+func (d *Dev) launch(wrapper, args, env []string) (ready Ready, err error) {
+	file := filepath.Join(d.Dir, "ready.json")
+	_ = os.Remove(file)
+	argv := slices.Concat(wrapper, d.Wrapper,
+		[]string{filepath.Join(BinDir, "skerry"), "dev", "--data", filepath.Join(d.Dir, "data"), "--listen", "127.0.0.1:0", "--ready-file", file}, d.Args, args)
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Env = slices.Concat(d.Env(), d.Extra, env)
+	cmd.Stderr = &d.Log
+	if err := cmd.Start(); err != nil {
+		return ready, err
+	}
+	d.Cmd = cmd
+	var text []byte
+	late := waittest.Poll(d.T, func() error {
+		if text, err = os.ReadFile(file); errors.Is(err, fs.ErrNotExist) && !waittest.Exited(cmd.Process) {
+			return err
 		}
-		if err == nil {
-			err = json.Unmarshal(b, &d.Ready)
-		}
-		if err != nil {
-			d.T.Fatal(err)
-		}
-		return true
+		return nil
 	})
+	if err := cmp.Or(late, err); err != nil {
+		return ready, fmt.Errorf("skerry dev did not become ready: %w\n%s", err, d.Log.String())
+	}
+	return ready, json.Unmarshal(text, &ready)
 }
 
 // Said waits for a match in the daemon's log, which may come after what it tells of.
@@ -174,6 +191,7 @@ func (d *Dev) Said(pattern string) (match []string) {
 
 // Kill ends the daemon as a crash would.
 func (d *Dev) Kill() {
+	defer d.gated.holdForEnd()()
 	if d.Cmd == nil {
 		return
 	}
@@ -185,6 +203,7 @@ func (d *Dev) Kill() {
 // Stop ends it in order.
 func (d *Dev) Stop() {
 	d.T.Helper()
+	defer d.gated.holdForEnd()()
 	_ = d.Cmd.Process.Signal(syscall.SIGTERM)
 	if err := d.Cmd.Wait(); err != nil {
 		d.T.Fatalf("skerry dev: %v\n%s", err, d.Log.String())
@@ -260,10 +279,17 @@ var shared struct {
 	users int
 }
 
+// sharedSlots lets the tests of a package run their commands concurrently.
+const sharedSlots = "SKERRY_RUNNERD_SLOTS=256"
+
 // Shared is like New, for a test that neither restarts nor reconfigures the daemon
 // and looks only at its own work, through the API. The test's admin is an agent of its own.
+// Under a condition, the test has the daemon to itself, so that other tests' calls do not change what happens to it.
 func Shared(t *testing.T) *Dev {
 	t.Helper()
+	if activeCondition != "" {
+		return asOwnAdmin(t, New(t, sharedSlots).Ready, "-1")
+	}
 	sandboxtest.RequireBwrap(t)
 	shared.Lock()
 	defer shared.Unlock()
@@ -272,21 +298,27 @@ func Shared(t *testing.T) *Dev {
 		if err != nil {
 			t.Fatal(err)
 		}
-		shared.T, shared.Dir, shared.Extra = t, dir, []string{"SKERRY_RUNNERD_SLOTS=256"}
+		shared.T, shared.Dir, shared.Extra = t, dir, []string{sharedSlots}
 		shared.Start()
 	}
 	shared.users++
-	d := &Dev{T: t, Ready: shared.Ready, Suffix: fmt.Sprint("-", shared.users)}
-	res, err := d.Admin().Tokens.CreateToken(context.Background(), connect.NewRequest(&skerryv1.CreateTokenRequest{Role: skerryv1.RoleAdmin, Subject: "admin" + d.Suffix}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	d.Ready.Token = res.Msg.Secret
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the shared skerry dev said:\n%s", shared.Log.String())
 		}
 	})
+	return asOwnAdmin(t, shared.Ready, fmt.Sprint("-", shared.users))
+}
+
+// asOwnAdmin returns a daemon's API with a new admin's token.
+func asOwnAdmin(t *testing.T, daemon Ready, suffix string) *Dev {
+	t.Helper()
+	d := &Dev{T: t, Ready: daemon, Suffix: suffix}
+	res, err := d.Admin().Tokens.CreateToken(context.Background(), connect.NewRequest(&skerryv1.CreateTokenRequest{Role: skerryv1.RoleAdmin, Subject: "admin" + d.Suffix}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.Ready.Token = res.Msg.Secret
 	return d
 }
 

@@ -5,6 +5,9 @@
 // [NewApart] a coordinator with separate runners, [NewPoolSite] a pool, and
 // [NewMachines] a daemon with an image for instances. A helper that only one package
 // needs belongs in that package.
+//
+// Under a condition (see package condition), each of these clusters has a gate in front of its API.
+// The gate holds a call while the condition restarts daemons, or starts the runner that lends the images.
 package devtest
 
 import (

@@ -25,6 +25,8 @@ func CPUPool() *skerryv1.PoolSpec {
 	return &skerryv1.PoolSpec{Name: "cpu", Slots: 1, MaxPilots: 2, MaxTimeoutS: 3600, Labels: map[string]string{"kind": "plain"}}
 }
 
+const storeName = "store"
+
 // PoolSite is a coordinator with the storage runner "store". The test is the
 // provisioner, and its pilots are plain runnerd processes.
 type PoolSite struct {
@@ -34,7 +36,7 @@ type PoolSite struct {
 
 func NewPoolSite(t *testing.T, specs ...*skerryv1.PoolSpec) *PoolSite {
 	t.Helper()
-	s := &PoolSite{Apart: NewApart(t, "tls: {cluster: true}\n")}
+	s := &PoolSite{Apart: startCoordinator(t, "tls: {cluster: true}\n")}
 	// Pilots join over TLS. The test's clients reach it through a plain proxy.
 	roots := x509.NewCertPool()
 	s.Eventually("the CA", func() bool {
@@ -46,16 +48,17 @@ func NewPoolSite(t *testing.T, specs ...*skerryv1.PoolSpec) *PoolSite {
 	plain := httptest.NewServer(proxy)
 	t.Cleanup(func() { plain.CloseClientConnections(); plain.Close() })
 	s.Ready.Endpoint = plain.URL
+	s.applyCondition()
 	admin := &http.Client{Transport: Bearer(s.Ready.Token)}
-	s.CA, s.Pools = s.Admin(), rpc.NewPoolServiceClient(admin, plain.URL)
+	s.CA, s.Pools = s.Admin(), rpc.NewPoolServiceClient(admin, s.Ready.Endpoint)
 	s.Eventually("the coordinator responds", func() bool {
-		res, err := rpc.NewJoinServiceClient(admin, plain.URL).CreateJoinToken(t.Context(), connect.NewRequest(&skerryv1.CreateJoinTokenRequest{Role: "runner", Name: "store"}))
+		res, err := rpc.NewJoinServiceClient(admin, s.Ready.Endpoint).CreateJoinToken(t.Context(), connect.NewRequest(&skerryv1.CreateJoinTokenRequest{Role: "runner", Name: "store"}))
 		if err == nil {
-			s.Join("store", res.Msg.Secret, "storage_only: true\nsandbox: {bwrap: /nonexistent/bwrap}\n")
+			s.Join(storeName, res.Msg.Secret, "storage_only: true\nsandbox: {bwrap: /nonexistent/bwrap}\n")
 		}
 		return err == nil
 	})
-	s.Up("store")
+	s.Up(storeName)
 	for _, spec := range specs {
 		s.Update(&skerryv1.UpdatePoolRequest{Spec: spec})
 	}
@@ -63,9 +66,14 @@ func NewPoolSite(t *testing.T, specs ...*skerryv1.PoolSpec) *PoolSite {
 }
 
 func (s *PoolSite) Join(name, token, more string) {
+	coordinator := s.api
+	if name == storeName {
+		coordinator = s.gatedApart.routeOfStore(s.api)
+	}
 	s.Nodes[name] = &Process{T: s.T, Name: "runnerd", Args: []string{"--config", WriteFile(s.T, s.Dir+"/"+name+".yaml",
-		fmt.Sprintf("data_dir: %[1]s/%[2]s\nname: %[2]s\ncoordinators: [https://%[3]s]\njoin_token_file: %[4]s\nmetrics_listen: \"\"\n%[5]s", s.Dir, name, s.api,
+		fmt.Sprintf("data_dir: %[1]s/%[2]s\nname: %[2]s\ncoordinators: [https://%[3]s]\njoin_token_file: %[4]s\nmetrics_listen: \"\"\n%[5]s", s.Dir, name, coordinator,
 			WriteFile(s.T, s.Dir+"/"+name+".token", token), more))}}
+	s.gatedApart.adoptInPool(name, s.Nodes[name])
 	s.Nodes[name].Start()
 }
 

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -64,22 +65,40 @@ type Process struct {
 	Cmd  *exec.Cmd
 	// Wrapper is a command that executes the daemon.
 	Wrapper []string
+
+	// gated and env are set under a condition.
+	gated *gatedApart
+	env   []string
 }
 
 func (p *Process) Start() {
 	p.T.Helper()
 	sandboxtest.RequireBwrap(p.T)
-	argv := slices.Concat(p.Wrapper, []string{filepath.Join(BinDir, p.Name)}, p.Args)
-	p.Cmd = exec.Command(argv[0], argv[1:]...)
-	p.Cmd.Stderr = &p.Log
-	if err := p.Cmd.Start(); err != nil {
+	defer p.gated.holdGate()()
+	if err := p.launch(); err != nil {
 		p.T.Fatal(err)
 	}
+	p.gated.started(p)
+}
+
+func (p *Process) launch() error {
+	argv := slices.Concat(p.Wrapper, []string{filepath.Join(BinDir, p.Name)}, p.Args)
+	p.Cmd = exec.Command(argv[0], argv[1:]...)
+	p.Cmd.Env = append(os.Environ(), p.env...)
+	p.Cmd.Stderr = &p.Log
+	return p.Cmd.Start()
 }
 
 func (p *Process) Kill() {
+	defer p.gated.holdGate()()
 	_ = p.Cmd.Process.Kill()
 	_ = p.Cmd.Wait()
+	p.gated.ended(p)
+}
+
+// running is false for a daemon that has exited, or that SIGSTOP has suspended.
+func running(cmd *exec.Cmd) bool {
+	return cmd != nil && !waittest.Exited(cmd.Process) && !waittest.Suspended(cmd.Process)
 }
 
 // removeData removes the directory of killed daemons, and ends the supervisors in it.

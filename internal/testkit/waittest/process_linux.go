@@ -17,7 +17,7 @@ func WhileRunning(t testing.TB, child *os.Process, what string, check func() err
 	t.Helper()
 	For(t, what, func() error {
 		t.Helper()
-		gone := exited(child) // first, because the child may fulfil the condition and then exit
+		gone := Exited(child) // first, because the child may fulfil the condition and then exit
 		err := check()
 		if err != nil && gone {
 			t.Fatalf("process %d has exited before: %s: %v", child.Pid, what, err)
@@ -47,9 +47,20 @@ func hasActiveThread(pid int) bool {
 	})
 }
 
-// exited leaves the status to the child's Wait.
-func exited(child *os.Process) bool {
+// Exited reports whether a child has ended. It leaves the status to the child's Wait.
+func Exited(child *os.Process) bool {
+	changed, err := hasChanged(child, unix.WEXITED)
+	return changed || errors.Is(err, unix.ECHILD)
+}
+
+// Suspended reports whether a signal has stopped a child.
+func Suspended(child *os.Process) bool {
+	changed, _ := hasChanged(child, unix.WSTOPPED) // a child that has ended is not suspended
+	return changed
+}
+
+func hasChanged(child *os.Process, state int) (bool, error) {
 	var info unix.Siginfo
-	err := unix.Waitid(unix.P_PID, child.Pid, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil)
-	return err == unix.ECHILD || info.Signo != 0 //nolint:errorlint // a bare errno
+	err := unix.Waitid(unix.P_PID, child.Pid, &info, state|unix.WNOHANG|unix.WNOWAIT, nil)
+	return info.Signo != 0, err
 }

@@ -1,0 +1,151 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"skerry.internal/internal/testkit/condition"
+)
+
+// exemptWord starts the part of a directive that names conditions. The rest of the line is the reason.
+const exemptWord = "exempt="
+
+// exempt reads "CONDITION,CONDITION: REASON".
+func (d *declaration) exempt(text string) error {
+	names, reason, _ := strings.Cut(text, ":")
+	if strings.TrimSpace(reason) == "" {
+		return fmt.Errorf("%s%s lacks a reason; write %s%s: REASON, and say what about the test keeps the condition from applying", exemptWord, names, exemptWord, condition.Cold)
+	}
+	for name := range strings.SplitSeq(names, ",") {
+		if err := checkCondition(name); err != nil {
+			return fmt.Errorf("exempt: %w", err)
+		}
+		d.exemptions = append(d.exemptions, name)
+	}
+	return nil
+}
+
+func checkCondition(name string) error {
+	if !slices.Contains(condition.All, name) {
+		return fmt.Errorf("unknown condition %q; use one of %s", name, strings.Join(condition.All, ", "))
+	}
+	return nil
+}
+
+// isEndToEnd reports whether conditions concern a test.
+func isEndToEnd(t *testCase) bool { return path.Dir(t.pkg.path) == "e2e" }
+
+func (t *testCase) runsUnder(name string) bool {
+	return isEndToEnd(t) && !slices.Contains(t.exemptions, name)
+}
+
+// tally counts what a condition has done in one run. Subtests count toward their test.
+type tally struct {
+	condition string
+	// exempt has been selected but not run. unaffected has run, but the condition had no effect on it.
+	affected, unaffected, exempt int
+}
+
+// jobsUnder returns the jobs that run some tests under a condition, and a tally of the exempt ones.
+func jobsUnder(name string, tests []*testCase, known *coverage) ([]*job, *tally) {
+	tests = slices.DeleteFunc(slices.Clone(tests), func(t *testCase) bool { return !isEndToEnd(t) })
+	running := slices.DeleteFunc(slices.Clone(tests), func(t *testCase) bool { return !t.runsUnder(name) })
+	jobs := jobsOf(running, false, known)
+	for _, j := range jobs {
+		j.condition = name
+	}
+	return jobs, &tally{condition: name, exempt: len(tests) - len(running)}
+}
+
+func (c *tally) add(r *result) {
+	affected := map[string]bool{}
+	for _, t := range r.tests[1:] {
+		top, _, _ := strings.Cut(t.name, "/")
+		affected[top] = affected[top] || t.conditionEffect != ""
+	}
+	for _, yes := range affected {
+		if yes {
+			c.affected++
+		} else {
+			c.unaffected++
+		}
+	}
+}
+
+func (c *tally) print(w io.Writer) {
+	fmt.Fprintf(w, "condition %s: %d tests ran, of which %d were unaffected; %d were exempt\n", c.condition, c.affected+c.unaffected, c.unaffected, c.exempt)
+}
+
+// verify fails a run that proves nothing about its condition.
+func (c *tally) verify() error {
+	if c.affected == 0 {
+		return fmt.Errorf("the condition %s took effect in no test", c.condition)
+	}
+	return nil
+}
+
+// jobsFor returns the jobs of a selection, under the condition that -condition names, if any.
+func (o options) jobsFor(tests []*testCase, known *coverage) ([]*job, []*tally, error) {
+	if o.condition == "" {
+		return jobsOf(tests, o.race, known), nil, nil
+	}
+	if err := checkCondition(o.condition); err != nil {
+		return nil, nil, fmt.Errorf("CONDITION: %w", err)
+	}
+	jobs, counts := jobsUnder(o.condition, tests, known)
+	if len(jobs) == 0 {
+		return nil, nil, errors.New("CONDITION: the selected tests are exempt, or are not end-to-end tests")
+	}
+	return jobs, []*tally{counts}, nil
+}
+
+const (
+	// conditionTime is what CI spends on each condition, beyond the new and changed tests.
+	conditionTime = 2 * time.Minute
+	// conditionCost is added to each test's time, for its own daemon, restarts or slow link.
+	conditionCost = 2 * time.Second
+)
+
+// addConditions selects the tests that run again under each condition: the new and changed ones that
+// fit within a limit, and a share of the others.
+func (p *plan) addConditions(limit time.Duration, round int) {
+	changed := p.edits.tests(p.all)
+	p.under = map[string][]*testCase{}
+	for _, name := range condition.All {
+		// One test of each condition always runs, so that every run can verify the effect.
+		p.addUnder(name, limit, testsOf(p.all, func(t *testCase) bool { return t.pkg.path == conditionTests }))
+	}
+	for _, t := range testsOf(p.all, func(t *testCase) bool { return isEndToEnd(t) && changed[t.id()] }) {
+		for _, name := range condition.All {
+			p.addUnder(name, limit, []*testCase{t})
+		}
+	}
+	for _, name := range condition.All {
+		p.addUnder(name, min(limit, p.spent+conditionTime), rotation(testsOf(p.all, isEndToEnd), round))
+	}
+}
+
+// conditionTests is the package that checks the conditions themselves.
+const conditionTests = "e2e/conditions"
+
+// addUnder selects tests until one does not fit. An exempt test costs nothing, and is selected to be counted.
+func (p *plan) addUnder(name string, limit time.Duration, tests []*testCase) {
+	for _, t := range tests {
+		if slices.Contains(p.under[name], t) {
+			continue
+		}
+		if t.runsUnder(name) {
+			cost := p.known.cost(t) + conditionCost
+			if p.spent+cost > limit {
+				return
+			}
+			p.spent += cost
+		}
+		p.under[name] = append(p.under[name], t)
+	}
+}

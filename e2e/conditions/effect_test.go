@@ -1,0 +1,63 @@
+package conditions
+
+import (
+	"os"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/condition"
+	"skerry.internal/internal/testkit/imagetest"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+var active = os.Getenv(condition.Env)
+
+// site is a cluster with one runner that executes.
+type site struct {
+	devtest.Machines
+	// restarted reports whether a daemon is another process than at first.
+	restarted func() bool
+}
+
+func withEachCluster(t *testing.T, runnerConfig string, test func(*testing.T, site)) {
+	t.Run("dev", func(t *testing.T) {
+		t.Parallel()
+		m := devtest.NewMachines(t, runnerConfig)
+		first := m.D.Cmd
+		test(t, site{m, func() bool { return first.ProcessState != nil }})
+	})
+	t.Run("apart", func(t *testing.T) {
+		t.Parallel()
+		a := devtest.NewApartWith(t, "", runnerConfig, "one")
+		coordinator, runner := a.Head.Cmd, a.Nodes["one"].Cmd
+		test(t, site{a.MachinesOf(t, "ann"), func() bool { return coordinator.ProcessState != nil || runner.ProcessState != nil }})
+	})
+}
+
+// check runs an image, and compares what has happened to the cluster with the condition.
+func (s site) check(t *testing.T, image string) {
+	t.Helper()
+	x := s.Start(&skerryv1.InstanceSpec{Image: image})
+	for range 3 {
+		x.Prints("bash -c 'echo $IMAGE'", "busybox\n")
+	}
+	// Even the first file takes a round trip on the slow link.
+	if waited := x.Get().ImageWaitMs; (waited >= 40) != (active == condition.Cold) {
+		t.Errorf("under the condition %q, the instance has waited %d ms for its image", active, waited)
+	}
+	if got := s.restarted(); got != (active == condition.Restarted) {
+		t.Errorf("under the condition %q, a daemon has restarted: %t", active, got)
+	}
+}
+
+func TestConditionWithAnUploadedImage(t *testing.T) {
+	t.Parallel()
+	withEachCluster(t, "", func(t *testing.T, s site) { s.check(t, s.Load("box:1", imagetest.Bash(t))) })
+}
+
+func TestConditionWithARegistry(t *testing.T) {
+	t.Parallel()
+	registry := imagetest.StartRegistry(t, false)
+	image := registry.Push(t, "box:1", imagetest.Bash(t))
+	withEachCluster(t, registry.Config(), func(t *testing.T, s site) { s.check(t, image) })
+}
