@@ -23,7 +23,7 @@ import (
 // The daemon is killed while an execution prints: it runs on, its log has every
 // line once, its exit code is right (I2, F05).
 //
-//skerry:test quick
+//skerry:test quick exempt=restarted: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
 func TestI2ExecutionSurvivesKill9(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
@@ -54,6 +54,8 @@ func TestI2ExecutionSurvivesKill9(t *testing.T) {
 }
 
 // A limit and its verdict hold for what an earlier daemon started.
+//
+//skerry:test exempt=restarted: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
 func TestI2LimitsSurviveKill9(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t, "SKERRY_RUNNERD_LIMITS_MEMORY=64MiB")
@@ -223,6 +225,8 @@ func TestStopIsPrompt(t *testing.T) {
 
 // An execution whose directory somebody removed while it ran is not run again
 // beside itself.
+//
+//skerry:test exempt=restarted: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
 func TestI3RemovedDirectoryIsNoSecondRun(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

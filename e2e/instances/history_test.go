@@ -13,7 +13,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-//skerry:test quick
+//skerry:test quick exempt=restarted: it reads the counters of the daemon's process
 func TestI12TheHistoryNamesWhatTheClusterHit(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
@@ -83,6 +83,7 @@ func TestI12ALostRunnerMarksOnlyItsLiveInstances(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=restarted: it times a wait with its own clock, which also counts a restart
 func TestAStartsTimeIsDivided(t *testing.T) {
 	t.Parallel()
 	registry := imagetest.StartRegistry(t, false)

@@ -42,7 +42,7 @@ func pipePages(match func(procfs.Proc) bool) (pages int) {
 // The daemon sees a limit on pipes that allows two instances.
 func TestInstancesKeepWithinAHostLimit(t *testing.T) {
 	t.Parallel()
-	const lower = `echo 24 >"$0" && chmod 644 "$0" && mount --bind "$0" /proc/sys/fs/pipe-user-pages-soft && mkdir "$0.proc" && mount -t proc proc "$0.proc" && exec "$@"`
+	const lower = `echo 24 >"$0" && chmod 644 "$0" && mount --bind "$0" /proc/sys/fs/pipe-user-pages-soft && mkdir -p "$0.proc" && mount -t proc proc "$0.proc" && exec "$@"`
 	d := devtest.NewSingleIDDev(t, []string{"unshare", "--mount", "sh", "-c", lower, filepath.Join(t.TempDir(), "limit")})
 	m := d.Machines(t, d.Ready.Token)
 	image, seconds := m.Load("box", imagetest.Busybox(t)), strconv.Itoa(7e7+os.Getpid())

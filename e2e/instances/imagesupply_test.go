@@ -48,6 +48,7 @@ func (c *countingRegistry) count(name string) int {
 	return c.requests[name]
 }
 
+//skerry:test exempt=restarted: it counts the requests of pulls that run between its calls
 func TestAClusterDownloadsEachLayerOnce(t *testing.T) {
 	t.Parallel()
 	registry, base := imagetest.StartRegistry(t, false), imagetest.Bash(t)

@@ -79,6 +79,8 @@ func TestNetworkPolicies(t *testing.T) {
 
 // I2: the daemon is killed; the execution that goes on has its network again
 // when the daemon is back, at the same place.
+//
+//skerry:test exempt=restarted: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
 func TestI2NetworkSurvivesKill9(t *testing.T) {
 	t.Parallel()
 	address := devtest.Page(t)
@@ -172,6 +174,8 @@ func TestNetworkOfASite(t *testing.T) {
 }
 
 // Executions one after the other leave no descriptor or directory behind.
+//
+//skerry:test exempt=restarted: it looks for leaks in one process of the daemon
 func TestNetworkLeavesNothing(t *testing.T) {
 	t.Parallel()
 	address := devtest.Page(t)
