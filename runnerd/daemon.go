@@ -181,10 +181,10 @@ func (d *Daemon) startMaintenance(context.Context) error {
 // Close releases everything. Running executions continue under their supervisors.
 func (d *Daemon) Close() error {
 	d.disk.StopTasks()
+	d.environment.Stop()
 	filesErr := d.files.Close()
 	d.exec.Stop()
 	d.instance.Close()
-	d.environment.Stop()
 	d.exec.CloseEngine()
 	d.image.Close()
 	d.exec.Tracer.Close()

@@ -40,12 +40,19 @@ func (d *Daemon) Run(ctx context.Context, token func() (string, error)) error {
 
 func (d *Daemon) serve(ctx context.Context, token func() (string, error)) error {
 	defer context.AfterFunc(ctx, func() {
-		d.exec.Engine.Stop()
+		d.stopWork()
 		d.files.Workspaces.StopWatching()
 	})()
 	d.awaitDevices(ctx)
 	watchDisk := func(ctx context.Context) { d.disk.Health.Run(ctx, d.instance.MarkDiskTrouble) }
 	return d.cluster.Serve(ctx, token, d.handler, d.host.Health.Run, watchDisk)
+}
+
+// stopWork leaves all unfinished work to the next daemon. Changes of environments stop first,
+// because they would record the engine's refusal of their next step as their failure.
+func (d *Daemon) stopWork() {
+	d.environment.Stop()
+	d.exec.Engine.Stop()
 }
 
 // defaultScanWait is half of the shortest replication.reassign_after.

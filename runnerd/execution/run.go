@@ -2,11 +2,13 @@ package execution
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/exec/supervised"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -69,6 +71,10 @@ func (e *Engine) supervise(x *live.Execution) (end finished, ok bool) {
 	if !x.Started() {
 		end.launching = time.Now()
 		err = e.start(x)
+	}
+	// The engine's own stop interrupts a start. The next daemon continues it, as after a crash.
+	if err != nil && e.Stopped() && !errors.Is(err, supervised.ErrStopped) {
+		return end, false
 	}
 	if err != nil {
 		end.Exit, ok = e.notStarted(x, err), true

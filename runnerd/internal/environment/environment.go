@@ -97,7 +97,7 @@ func (g *Group) Start(ctx context.Context, c Config) (err error) {
 	return g.Service.Recover(ctx)
 }
 
-// Stop precedes the closing of the engine.
+// Stop precedes the stop of the engine and of transfers, which changes use. It can be repeated.
 func (g *Group) Stop() {
 	if g.Service != nil {
 		g.Service.Close()
