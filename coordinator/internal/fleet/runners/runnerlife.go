@@ -128,16 +128,20 @@ type Drainer struct {
 	// Held counts a runner's executions in the leader's queue, and its visitors. With a reason, it cancels those that wait.
 	Held   func(ctx context.Context, runner, reason string) (left, cancelled uint32, err error)
 	Logger *slog.Logger
+
+	// checked has the link over which each drained runner was last checked for work that its drain missed.
+	checked map[string]*links.Link
 }
 
 // DrainRunners is a leader task: it brings every drain to its end. What it has
 // come to is in the state, so that the next leader goes on.
 func (d *Drainer) DrainRunners(ctx context.Context) {
 	defer d.Migrator.Retain(nil)
+	d.checked = map[string]*links.Link{}
 	for {
 		changed := d.Store.ChangedIn(state.Fleet)
 		busy := d.advanceDrains(ctx)
-		if busy {
+		if pending := d.endMissedWork(ctx); busy || pending {
 			if !pause.For(ctx, drainPoll) {
 				return
 			}
@@ -190,7 +194,7 @@ func (d *Drainer) advanceDrain(ctx context.Context, r *raftlogv1.Runner, now tim
 		if drain.GetCancelled() > 0 {
 			drain.Detail = fmt.Sprintf("the deadline cancelled %d executions; none remain", drain.GetCancelled())
 		}
-	case err != nil && past:
+	case err != nil && past && !mayRespondSoon(r, now):
 		drain.Detail = "the runner was unreachable at the deadline; executions may still be running"
 	case err != nil:
 		return

@@ -1,0 +1,39 @@
+package executions
+
+import (
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/api/ending"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func TestADrainEndsTheWorkOfARunnerThatMissedItsDeadline(t *testing.T) {
+	t.Parallel()
+	for name, leave := range map[string]bool{"stop": false, "leave running": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a := devtest.NewApart(t, "", "one")
+			ann := a.MachinesOf(t, "ann")
+			instance, c := ann.Start(nil), ann.Client()
+			command := c.Start(t, "echo up; until [ -e go ]; do sleep 0.05; done", nil)
+			a.Eventually("it runs", func() bool { return c.Log(t, command.Id, "") == "up\n" })
+			a.Crash("one")
+			devtest.Succeed(t, a.CA.Runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "one", DeadlineS: new(uint32(0)), LeaveRunning: leave})
+			a.Eventually("the drain has ended", func() bool { return a.RunnerNamed("one").Schedule == skerryv1.RunnerDrained })
+			a.Nodes["one"].Start()
+			a.Up("one")
+
+			if leave {
+				a.OnHost("for tree in one/workspaces/*/tree; do touch $tree/go; done")
+				devtest.WantState(t, c.Wait(t, command.Id), skerryv1.StateCompleted, skerryv1.VerdictExited)
+				instance.AwaitState(skerryv1.InstanceRunning, "")
+				return
+			}
+			instance.AwaitState(skerryv1.InstanceStopped, "drained")
+			if e := c.Wait(t, command.Id); e.State != skerryv1.StateCancelled || e.Verdict.GetCause() != ending.Drain {
+				t.Errorf("%v", e)
+			}
+		})
+	}
+}
