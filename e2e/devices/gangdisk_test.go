@@ -44,6 +44,7 @@ func TestI10GangEndsWhenARankFillsItsDisk(t *testing.T) {
 	a.Eventually("the space is free again", func() bool { return ada.Wait(t, ada.Start(t, "true", gangOf(2, 0)).Id).State == "completed" })
 }
 
+//skerry:test exempt=restarted: it arranges the order of a reservation by the leader and a start that bypasses the leader
 func TestAnIdleDirectoryOfARankDoesNotBlockItsRunner(t *testing.T) {
 	t.Parallel()
 	a := gangOnTmpfs(t, "100g")

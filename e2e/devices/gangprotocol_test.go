@@ -264,6 +264,7 @@ func takeReservedChip(t *testing.T, a *devtest.Apart, runner string) (halt func(
 	return func() { instance.Halt() }
 }
 
+//skerry:test exempt=restarted: it arranges the order of a reservation by the leader and a start that bypasses the leader
 func TestGangReservesAndGetsTheLatestFiles(t *testing.T) {
 	t.Parallel()
 	a := newGangCluster(t, ", reserve_after: 1ms")

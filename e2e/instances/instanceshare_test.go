@@ -83,6 +83,7 @@ func TestI10AStartBehindOthersNamesTheLimit(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=restarted: it does not repeat its refused start, as a client does, so a new leader cannot know of it
 func TestI10APoolGrowsWhenOnlyTheReserveIsLeft(t *testing.T) {
 	t.Parallel()
 	s := devtest.NewPoolSite(t, devtest.CPUPool())

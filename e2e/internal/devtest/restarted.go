@@ -40,7 +40,8 @@ func newRestarts(t testing.TB, c cluster, g *gate.Gate, random *rand.Rand) *rest
 func (*restarts) runnerEnv() []string { return nil }
 
 func (r *restarts) beforeCall(call *http.Request) error {
-	if r.changes >= r.next {
+	// The console keeps no token on disk, so its sign-in and the following pages are one conversation.
+	if r.changes >= r.next && !strings.HasPrefix(call.URL.Path, "/ui") {
 		if err := r.tryRestart(call); err != nil {
 			return err
 		}
