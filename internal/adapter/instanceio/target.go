@@ -11,7 +11,7 @@ import (
 // CheckTarget refuses a runner or policy with which no container could start. A harness would count each as a failed task.
 func CheckTarget(list *skerryv1.ListRunnersResponse, runner, network string) error {
 	names := slices.Clone(list.Pools)
-	for _, r := range list.Runners {
+	for _, r := range targets(list) {
 		names = append(names, r.Name)
 	}
 	if runner != "" && !slices.Contains(names, runner) {
@@ -24,10 +24,15 @@ func CheckTarget(list *skerryv1.ListRunnersResponse, runner, network string) err
 	return nil
 }
 
+// targets returns the runners that a container can name. A storage runner executes nothing, but passes work on to pools.
+func targets(list *skerryv1.ListRunnersResponse) []*skerryv1.Runner {
+	return slices.DeleteFunc(slices.Clone(list.Runners), func(r *skerryv1.Runner) bool { return r.StorageOnly && len(list.Pools) == 0 })
+}
+
 // policiesOf cannot know those of a runner that is down, or of a future pilot.
 func policiesOf(list *skerryv1.ListRunnersResponse, runner string) (policies []string, known bool) {
 	policies = []string{skerryv1.NetworkNone}
-	for _, r := range list.Runners {
+	for _, r := range targets(list) {
 		if runner != "" && runner != r.Name {
 			continue
 		}

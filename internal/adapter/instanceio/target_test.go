@@ -14,6 +14,7 @@ func TestOnlyATargetThatCannotWorkIsRefused(t *testing.T) {
 	fixed := &skerryv1.ListRunnersResponse{Runners: []*skerryv1.Runner{a, b}}
 	partlyDown := &skerryv1.ListRunnersResponse{Runners: []*skerryv1.Runner{a, {Name: "b"}}}
 	pooled := &skerryv1.ListRunnersResponse{Runners: []*skerryv1.Runner{a, {Name: "store", Instances: up, StorageOnly: true}}, Pools: []string{"cpu"}}
+	stored := &skerryv1.ListRunnersResponse{Runners: []*skerryv1.Runner{a, {Name: "store", StorageOnly: true}}}
 	const accepted = "<nil>"
 	for _, c := range []struct {
 		list                  *skerryv1.ListRunnersResponse
@@ -23,6 +24,7 @@ func TestOnlyATargetThatCannotWorkIsRefused(t *testing.T) {
 		{partlyDown, "", "mirror", accepted}, {partlyDown, "b", "mirror", accepted},
 		{pooled, "", "mirror", accepted}, {pooled, "cpu", "mirror", accepted}, {pooled, "store", "mirror", accepted},
 		{pooled, "a", "mirror", "of: none"}, {pooled, "gpu", "", "of: cpu, a, store"},
+		{stored, "store", "", "of: a"}, {stored, "", "mirror", "of: none"},
 	} {
 		if err := CheckTarget(c.list, c.runner, c.network); !strings.HasSuffix(fmt.Sprint(err), c.want) {
 			t.Errorf("%v: got %v", c, err)

@@ -123,6 +123,15 @@ func (l *Locator) bring(ctx context.Context, to routing.Target, image, ref, arch
 	return err
 }
 
+// mayObtain reports whether an image can come to a runner from another. In doubt, it is true.
+func (l *Locator) mayObtain(ctx context.Context, to routing.Target, image, architecture string) bool {
+	if l.Finder.Links.Count() < 2 {
+		return false
+	}
+	at, err := l.locate(ctx, to.Workspace.GetAgent(), image, to.Link.Name)
+	return err != nil || l.Supplier.MayObtain(ctx, to, image, at.For(images.Wanted(to, architecture)))
+}
+
 // Forget drops what is known of an agent's images.
 func (l *Locator) Forget(agent string) {
 	l.changes.Add(1)

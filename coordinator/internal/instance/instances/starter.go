@@ -216,11 +216,11 @@ func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.
 	}
 	chipsUsed, err := s.Scheduler.takeChips(q, to.Link)
 	if err != nil {
-		return nil, cmp.Or(s.checkWaiting(ctx, to, req, q.turn), err)
+		return nil, cmp.Or(s.checkWaiting(ctx, to, req, q), err)
 	}
 	defer func() { chipsUsed(err == nil) }()
 	if err := q.turn.Ask(to.Link.Name, q.size(), turns.WorkPatience); err != nil {
-		return nil, cmp.Or(s.checkWaiting(ctx, to, req, q.turn), err)
+		return nil, cmp.Or(s.checkWaiting(ctx, to, req, q), err)
 	}
 	if err := s.bringVolumes(ctx, to, q); err != nil {
 		return nil, err

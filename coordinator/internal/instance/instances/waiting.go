@@ -99,7 +99,8 @@ func noteResults(q *search, try func(runner string) error) func(runner string) e
 
 // checkWaiting returns the error that a start would get from its quota or from a runner, so that it does not wait for that.
 // If that is a lack of capacity, it becomes the reason for the wait.
-func (s *Starter) checkWaiting(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest, turn *turns.Call) error {
+func (s *Starter) checkWaiting(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest, q *search) error {
+	turn := q.turn
 	if turn.Checked() {
 		return nil
 	}
@@ -114,7 +115,7 @@ func (s *Starter) checkWaiting(ctx context.Context, to routing.Target, req *sker
 		to.Waited = instancerecord.Waits{OnlyCheck: true}
 		_, err = routing.Forward(ctx, to, req, to.Link.Instances.StartInstance, routing.Reads)
 	}
-	mayBeCopied := problem.Of(err).GetField() == "spec.image" && s.Scheduler.Links.Count() > 1
+	mayBeCopied := problem.Of(err).GetField() == "spec.image" && s.Scheduler.Images.mayObtain(ctx, to, q.image, q.Architecture)
 	if connect.IsWireError(err) && !turns.IsFull(err) && !mayBeCopied {
 		return err
 	}
