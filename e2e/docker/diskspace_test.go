@@ -35,6 +35,7 @@ func smallSite(t *testing.T, store string, tasks int) (*devtest.Dev, *dockertest
 	return d, l
 }
 
+//skerry:test exempt=cold: it measures the disk of the one runner that it expects to store the images
 func TestDockerClientsPruneWhatTheyReport(t *testing.T) {
 	t.Parallel()
 	_, l := smallSite(t, "min_free: 16M", 1)
@@ -49,6 +50,7 @@ func TestDockerClientsPruneWhatTheyReport(t *testing.T) {
 		"freed 24\nfreed 0\nsaid 0\nfreed 0\nsaid 0\nfreed 12\nsaid 12\nfreed 12\nsaid 12\nfreed 8\nfreed 8\nTotal reclaimed space: 8.", "use --max-used-space")
 }
 
+//skerry:test exempt=cold: it limits and measures the disk of the one runner that it expects to store the images
 func TestDockerClientsThatRemoveTheirImagesAreNeverRefused(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

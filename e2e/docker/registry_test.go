@@ -20,6 +20,7 @@ func listenWithRegistry(t *testing.T, env ...string) (*dockertest.Listener, devt
 	return dockertest.Listen(t, []string{"SKERRY_ENDPOINT=" + d.Ready.Endpoint, "SKERRY_TOKEN=" + d.Ready.Token, "IMAGE=" + image}), d.Machines(t, d.Ready.Token), registry
 }
 
+//skerry:test exempt=cold: it configures and inspects how its own runner pulls from a failing registry
 func TestRegistryOutageIsNoMissingImage(t *testing.T) {
 	t.Parallel()
 	l, m, registry := listenWithRegistry(t, "SKERRY_RUNNERD_IMAGES_RETRY_FOR=6s") // the error is then in the stream
