@@ -12,7 +12,7 @@ const (
 	ActionIgnore Action = "ignore"
 	// ActionProgram leaves the result to the task, with a hint. The chip is withdrawn while the code lasts.
 	ActionProgram Action = "program"
-	// ActionDrain is ActionWithdraw, except that work which succeeds stays a success.
+	// ActionDrain is ActionWithdraw, except that work keeps its own result.
 	ActionDrain Action = "drain"
 	// ActionWithdraw makes the result the cluster's fault. The chip is withdrawn while the code lasts.
 	ActionWithdraw Action = "withdraw"
@@ -66,7 +66,7 @@ func (t FaultTable) applyToLasting(f *Fault) *Fault {
 	return f
 }
 
-// Spoils reports whether the fault makes work that ended this way the cluster's fault.
+// Spoils reports whether the fault can explain that work ended this way. Only one that spoils a success is evidence.
 func (f *Fault) Spoils(outcome Outcome) bool {
 	return f != nil && !f.ByProgram && (f.Action != ActionDrain || outcome.failed())
 }

@@ -76,6 +76,18 @@ func TestWhatAFaultSpoils(t *testing.T) {
 	}
 }
 
+func TestI12AFailedTestProgramConfirmsASurvivableCode(t *testing.T) {
+	code, unusable := &Fault{Reason: ReasonUnhealthy, Event: "A", Action: ActionDrain}, &Fault{Reason: ReasonUnusable}
+	for _, f := range []*Fault{confirmed(code, unusable), confirmed(unusable, code)} {
+		if f.Event != "A" || !f.Spoils(Succeeded) || weight(f) <= weight(code) {
+			t.Errorf("got %+v", f)
+		}
+	}
+	if confirmed(code, nil).Spoils(Succeeded) || confirmed(code, code).Spoils(Succeeded) {
+		t.Error("the code alone is evidence")
+	}
+}
+
 func TestI12ChipThatCannotBeReadAfterAFailure(t *testing.T) {
 	unreadable := func(s *site, f *Fault) {
 		s.set(func() {

@@ -88,10 +88,26 @@ func (k *Keeper) noteFault(c *chip, f *Fault) {
 	if f.Reason == ReasonGone { // the detail can quote a tool
 		f = &Fault{Reason: f.Reason, Code: f.Code, Detail: "the driver has lost it"}
 	}
-	if in := k.incident(c); weight(f) > weight(in.Fault) && !repeats(f, in.Fault) {
-		in.Fault, c.Suspect = f, true
+	in := k.incident(c)
+	if latest := confirmed(f, in.Fault); weight(latest) > weight(in.Fault) && !repeats(latest, in.Fault) {
+		in.Fault, c.Suspect = latest, true
 	}
 	k.quarantineByCode(c, f)
+}
+
+// confirmed returns f, unless one of the two faults is a code that work can survive, and the other a failed test
+// program. The chip is then known to be broken, so it returns that code as one that spoils any result.
+func confirmed(f, known *Fault) *Fault {
+	if known == nil {
+		return f
+	}
+	for _, pair := range [][2]*Fault{{f, known}, {known, f}} {
+		if code := *pair[0]; code.Action == ActionDrain && pair[1].Reason == ReasonUnusable {
+			code.Action = ActionWithdraw
+			return &code
+		}
+	}
+	return f
 }
 
 // noteUnread blames the cluster for a chip that its tool cannot read after a failure. mu is held.

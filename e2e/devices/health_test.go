@@ -194,7 +194,11 @@ func TestOwnProcessIsNoOutsider(t *testing.T) {
 func TestI12OutsiderSinceTheLastScan(t *testing.T) {
 	eachVendor(t, "ascend nvidia", "scan_every: 1h", func(t *testing.T, h sharedHost) {
 		h.startOutsider()
-		wantEnd(t, h.run("false"), "failed", "device_busy", "a process outside Skerry used "+h.chip)
+		e := h.run("false")
+		wantEnd(t, e, "failed", "exited", "a process outside Skerry used "+h.chip)
+		if all := e.Verdict.Suspicions; len(all) != 1 || all[0].Cause != "device_shared" || all[0].Deadline {
+			t.Errorf("the suspicions are %v", all)
+		}
 		h.AwaitChips(t, "b")
 	})
 }

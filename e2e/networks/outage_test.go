@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,6 +22,8 @@ type outageCase struct {
 	marked string
 	// group is set if it needs the member db.
 	group bool
+	// idle says that it gets the suspicion of a broken idle connection.
+	idle bool
 }
 
 const directly = `curl -s --noproxy '*' `
@@ -36,6 +39,7 @@ var outageCases = map[string]outageCase{
 	"lookup gives up":    {during: `timeout 1 getent hosts site.example || echo failed`, output: "failed\n", marked: "a lookup of site.example"},
 	"direct gives up":    {during: directly + `-m 1 $MAPPED || echo failed`, output: "failed\n", marked: "a direct connection"},
 	"connection is open": {before: `exec 3<>/dev/tcp/site.example/${URL##*:}; head -c 64 /dev/zero >&3; curl -s $URL`, during: `cat <&3 2>&- || :`, output: "the page\n", marked: "an open connection"},
+	"connection is idle": {before: `exec 3<>/dev/tcp/site.example/${URL##*:}; sleep 8`, during: `cat <&3 2>&- || echo reset`, output: "reset\n", idle: true},
 }
 
 // script reports its steps with files in the workspace.
@@ -121,6 +125,9 @@ func (o outage) check(name string) {
 	marked := e.Verdict.Owner == ending.Cluster && e.Verdict.Cause == ending.DaemonDown && e.State == skerryv1.StateFailed
 	if marked != (c.marked != "") || !strings.Contains(e.Verdict.Detail, c.marked) || !marked && e.State != skerryv1.StateCompleted {
 		t.Errorf("%s: want the mark %q: %s, %v", name, c.marked, e.State, e.Verdict)
+	}
+	if idle := slices.ContainsFunc(e.Verdict.Suspicions, func(s *skerryv1.Suspicion) bool { return s.Cause == ending.IdleConnection }); idle != c.idle {
+		t.Errorf("%s: the suspicions are %v", name, e.Verdict.Suspicions)
 	}
 	if x, ok := o.instances[name]; ok {
 		if fault := x.Get().Fault; (fault.GetCause() == ending.DaemonDown) != marked {

@@ -207,7 +207,9 @@ func (c *campaign) checkSummary(l *lane, total int) int {
 	}
 	for n := range total {
 		name := fmt.Sprint(l.name, "-", n)
-		c.checkEpisode(c.episodes[name], hit[name])
+		if e := c.episodes[name]; !e.lostAnUnknownProcess(suspected[name]) {
+			c.checkEpisode(e, hit[name])
+		}
 	}
 	return len(hit)
 }
@@ -238,6 +240,13 @@ func (c *campaign) checkEpisode(e episode, mark *skerryv1.InstanceRecord) {
 	case e.Error == "":
 		c.t.Logf("%s: %s was hit after its result: %v", r.name, e.Name, mark.Fault)
 	}
+}
+
+// lostAnUnknownProcess reports whether the round's OOM kill has a victim that the runner could not find. The episode
+// then keeps its own result, which may be wrong, and --fail-on-fault counts it. suspected may be nil.
+func (e episode) lostAnUnknownProcess(suspected *skerryv1.InstanceRecord) bool {
+	killed := slices.ContainsFunc(suspected.GetSuspicions(), func(s *skerryv1.Suspicion) bool { return s.Cause == ending.MemoryKill && s.Deadline })
+	return killed && e.Error == "" && suspected.Runner == e.round.victim && slices.Contains(e.round.marks, ending.HostMemory)
 }
 
 func (e episode) wasHitByItsRound(mark *skerryv1.InstanceRecord) bool {

@@ -14,7 +14,7 @@ import (
 )
 
 // Examine returns the chips that an execution or instance holds, with what happened to them, as npu.Keeper.Conclude
-// finds it. If that spoils the result, it also returns the cluster's cause and a detail (I12).
+// finds it. If that spoils the result, it also returns the cluster's cause and a detail (I12). If it only may have, the cause is that of a suspicion.
 // Agents may see all of these. While the lease continues, it lists only chips with an incident, without their kind.
 func (d *Devices) Examine(ctx context.Context, holder string, how npu.Outcome) (chips []*skerryv1.DeviceUse, cause, detail string, err error) {
 	lease := d.leaseOf(holder)
@@ -22,21 +22,27 @@ func (d *Devices) Examine(ctx context.Context, holder string, how npu.Outcome) (
 	if how.Final() {
 		chips = d.Held(lease)
 	}
-	var broken []*skerryv1.DeviceUse
+	var broken, warned []*skerryv1.DeviceUse
 	for _, in := range incidents {
 		i := slices.IndexFunc(chips, func(c *skerryv1.DeviceUse) bool { return c.Id == string(in.Device) })
 		if i < 0 { // also if an earlier daemon has released it
 			i, chips = len(chips), append(chips, &skerryv1.DeviceUse{Id: string(in.Device)})
 		}
 		describe(chips[i], in)
-		if in.Fault.Spoils(how) {
+		switch {
+		case in.Fault.Spoils(npu.Succeeded):
 			broken = append(broken, chips[i])
+		case in.Fault.Spoils(npu.Failed): // work can succeed despite this fault, so a failure can be its own
+			warned = append(warned, chips[i])
 		}
 	}
-	if outsiders := outcome.Outsiders(chips); len(broken) > 0 {
+	switch outsiders := outcome.Outsiders(chips); {
+	case len(broken) > 0:
 		cause, detail = ending.DeviceFault, outcome.DeviceFaults(broken)
-	} else if outsiders != "" && how == npu.Failed && !d.shared {
-		cause, detail = ending.DeviceBusy, outsiders
+	case len(warned) > 0:
+		cause, detail = ending.DeviceWarning, outcome.DeviceFaults(warned)
+	case outsiders != "" && !d.shared:
+		cause, detail = ending.DeviceShared, outsiders
 	}
 	return chips, cause, detail, err
 }

@@ -52,7 +52,8 @@ func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspac
 	if x.Plan.RunsIn == "" { // an instance judges its own commands
 		live.MarkReads(end.reads, result.Verdict)
 	}
-	x.Plan.Group.Conclude(result)
+	ending.Suspect(result.Verdict, end.suspicions...)
+	concludeRanks(x, result)
 	e.Instances.attribute(e.ctx, x, end, result)
 	result.Verdict.Hint = x.Plan.Hint(e.ctx, live.Ending{Verdict: result.Verdict, Cause: end.Cause, Stdout: stdout.GetText(), Stderr: stderr.GetText()})
 	r := x.Record()
@@ -71,6 +72,16 @@ func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspac
 	}
 	live.SetTimes(r.Times, end.Exit, e.cfg.Now())
 	return r
+}
+
+// concludeRanks gives a gang the verdict of its first rank that failed, and the suspicions of all ranks.
+func concludeRanks(x *live.Execution, result *skerryv1.Execution) {
+	all := result.Verdict.Suspicions
+	x.Plan.Group.Conclude(result)
+	for _, rank := range result.Ranks {
+		all = append(all, rank.GetVerdict().GetSuspicions()...)
+	}
+	result.Verdict.Suspicions = ending.MergeSuspicions(nil, all...)
 }
 
 // publish gives readers the fields that finalRecord has set.

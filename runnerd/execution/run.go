@@ -44,8 +44,9 @@ func (e *Engine) run(x *live.Execution) {
 type finished struct {
 	supervisor.Exit
 	// fault is zero unless the host has spoiled the result.
-	fault live.Fault
-	reads ondemand.Report
+	fault      live.Fault
+	reads      ondemand.Report
+	suspicions []ending.Suspicion
 	// launching is when its launch began.
 	launching time.Time
 }
@@ -89,9 +90,12 @@ func (e *Engine) supervise(x *live.Execution) (end finished, ok bool) {
 		since := cmp.Or(end.launching, end.Started, x.Accepted())
 		end.fault = e.Runtime.FaultOf(x, end.Exit, err, since)
 		end.reads = live.ReadsOf(e.Runtime.Mounts, x, end.Exit, since)
+		end.suspicions = e.Runtime.SuspicionsOf(x, end.Exit, since)
 	}
 	if ok && err == nil {
-		end.Exit, ok = e.Runtime.ExamineChips(x, end.Exit)
+		var ofChips ending.Suspicion
+		end.Exit, ofChips, ok = e.Runtime.ExamineChips(x, end.Exit)
+		end.suspicions = append(end.suspicions, ofChips)
 	}
 	return end, ok
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/format/decodelimit"
+	"skerry.internal/internal/linux/outage"
 )
 
 // Methods in logs and metrics. A direct connection that carries TLS counts as a tunnel.
@@ -32,6 +33,10 @@ type exchange struct {
 	early *dialled // nil unless the server may speak first
 	// reserved is its place among the gateway's connections.
 	reserved *decodelimit.Reservation
+	// activity is set once a connection is admitted.
+	activity *outage.Activity
+	// canIdle is false for plain HTTP, whose connection lasts only while its request is in flight.
+	canIdle bool
 
 	method   string
 	target   string // HOST:PORT
@@ -78,6 +83,10 @@ func (x *exchange) serve(client bufferedConn, q *request) {
 		return
 	}
 	defer x.s.untrack(c)
+	x.canIdle = q.tunnel || q.websocket
+	if x.canIdle {
+		x.activity.Established()
+	}
 	f := newFlow(p)
 	to := &flowConn{Conn: server, f: f, read: x.countDown, wrote: x.countUp}
 	from := &flowConn{Conn: client, f: f}
@@ -137,6 +146,7 @@ func (x *exchange) reachFailure(err error) *refusal {
 }
 
 func (x *exchange) countUp(n int) error {
+	x.activity.Sent()
 	x.up.Add(int64(n))
 	x.s.up.Add(int64(n))
 	x.s.g.metrics.bytes.WithLabelValues("up").Add(float64(n))
@@ -144,6 +154,9 @@ func (x *exchange) countUp(n int) error {
 }
 
 func (x *exchange) countDown(n int) error {
+	if x.canIdle {
+		x.activity.Received()
+	}
 	x.down.Add(int64(n))
 	x.s.down.Add(int64(n))
 	x.s.g.metrics.bytes.WithLabelValues("down").Add(float64(n))

@@ -51,8 +51,8 @@ func (g *Gateway) setFamily(execution, family string) {
 type presence struct {
 	mu sync.Mutex
 	// to is nil until the gateway attends.
-	to   *outage.Presence
-	busy bool
+	to  *outage.Presence
+	use outage.Use
 }
 
 func (p *presence) attends() bool {
@@ -103,9 +103,9 @@ func (s *session) reportConnections() {
 	p := &s.presence
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	busy := s.conns.Load() > 0
-	if p.to != nil && busy != p.busy && s.ctx.Err() == nil && p.to.SetBusy(busy) == nil {
-		p.busy = busy
+	use := s.activities.Use()
+	if p.to != nil && use != p.use && s.ctx.Err() == nil && p.to.SetUse(use) == nil {
+		p.use = use
 	}
 }
 

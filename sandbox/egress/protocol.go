@@ -29,6 +29,8 @@ type dialled struct {
 func (x *exchange) serveDirect(client bufferedConn, t target) {
 	defer x.audit()
 	x.method, x.target = methodTCP, t.String()
+	// Until one side speaks, the connection can be idle. If the daemon dies then, the client must not get an end of file.
+	setLinger(0, client)
 	patience := headTimeout
 	switch {
 	case x.check(t) != nil:
@@ -40,7 +42,10 @@ func (x *exchange) serveDirect(client bufferedConn, t target) {
 		patience, release = x.dialEarly(client, t)
 		defer release()
 	}
+	x.activity.Established()
 	q, err := x.recognize(client, t, patience)
+	x.activity.Sent()
+	setLinger(-1, client)
 	_ = client.SetReadDeadline(time.Time{})
 	if err != nil {
 		x.refuse(client, cmp.Or(x.check(t), refusalOf(err)))
@@ -65,6 +70,7 @@ func (x *exchange) dialEarly(client bufferedConn, t target) (patience time.Durat
 	case err != nil:
 		return briefPatience, func() {}
 	}
+	x.activity.Established()
 	x.early.server, x.early.err = awaitSpeaker(client, server, min(max(x.policy.IdleTimeout, headTimeout), x.policy.MaxDuration))
 	return 0, func() { _ = server.Close() }
 }

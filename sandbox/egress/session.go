@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"skerry.internal/internal/linux/outage"
 	"skerry.internal/internal/telemetry/panics"
 )
 
@@ -53,7 +54,8 @@ type session struct {
 	suppressed atomic.Int64
 	handlers   sync.WaitGroup
 
-	presence presence
+	presence   presence
+	activities outage.Connections
 	// linking orders the changes of router, which may be nil.
 	linking sync.Mutex
 	router  *router
@@ -66,6 +68,8 @@ type session struct {
 
 func newSession(g *Gateway, execution string, p *Policy, dir string, l *net.UnixListener) *session {
 	s := &session{g: g, execution: execution, dir: dir, listener: l, names: loadNames(dir), pace: rate.NewLimiter(acceptRate, acceptBurst), counted: time.Now()}
+	s.activities.Changed = s.reportConnections
+	s.presence.use = outage.NoConnection
 	s.family.Store(&execution)
 	s.policy.Store(p)
 	s.loadCA()
@@ -124,7 +128,7 @@ func (s *session) take(conn net.Conn, e entrance) {
 		x.turnAway(conn, r)
 		return
 	}
-	s.reportConnections()
+	x.activity = s.activities.Open()
 	s.handlers.Go(func() { s.handle(x, conn, e) })
 }
 
@@ -149,7 +153,6 @@ func (s *session) admit(x *exchange) *refusal {
 func (s *session) leave(x *exchange) {
 	s.conns.Add(-1)
 	x.reserved.Release()
-	s.reportConnections()
 }
 
 // turnAway answers without having read anything.
@@ -166,6 +169,7 @@ func (s *session) handle(x *exchange, conn net.Conn, e entrance) {
 	if e.direct { // init does this for the proxy
 		defer linger(conn)
 	}
+	defer x.activity.Close()
 	defer s.leave(x)
 	defer s.recoverPanic()
 	e.serve(x, bufferedConn{conn, bufio.NewReaderSize(conn, 4096)})

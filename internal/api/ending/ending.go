@@ -10,6 +10,9 @@
 // Anything else that may have affected the work, such as a wait, is a suspicion. That the work then failed is no
 // evidence, because tests fail by themselves all the time. Suspect adds an annotation, and changes nothing else.
 //
+// A fault stays with an instance until its next start, because later commands work on what the earlier ones have
+// left. A suspicion never affects another command. docs/guides/faults.md states the evidence for each cause.
+//
 // Owners and causes are stored, and are labels of metrics, so their values never change.
 package ending
 
@@ -54,8 +57,9 @@ const (
 	Fenced           = "fenced"
 	Operator         = "operator"
 	DeviceFault      = "device_fault"
-	DeviceBusy       = "device_busy"
 	DaemonDown       = "daemon_down"
+	// DeviceBusy comes only from runners of release 0.7 or earlier. Later ones report the suspicion DeviceShared.
+	DeviceBusy = "device_busy"
 )
 
 var owners = map[string]string{

@@ -9,7 +9,12 @@ import (
 
 // The causes of suspicions. docs/guides/faults.md describes them.
 const (
-	ImageWait = "image_wait"
+	ImageWait      = "image_wait"
+	DiskWait       = "disk_wait"
+	DeviceShared   = "device_shared"
+	DeviceWarning  = "device_warning"
+	IdleConnection = "idle_connection"
+	MemoryKill     = "memory_kill"
 )
 
 // TimeoutExitCode is that of timeout(1) when it has ended its command.
@@ -37,11 +42,28 @@ func LooksLikeDeadline(v *skerryv1.Verdict) bool {
 	return v.GetReason() == problem.InstanceNotRunning
 }
 
-// Suspect annotates a verdict whose kind and exit code are final. It changes no other field, and does nothing if detail is "".
-func Suspect(v *skerryv1.Verdict, cause, detail string) {
-	if detail != "" {
-		v.Suspicions = MergeSuspicions(v.Suspicions, &skerryv1.Suspicion{Cause: cause, Detail: detail, Deadline: LooksLikeDeadline(v)})
+// Suspicion is what the runner has noticed, before it knows the end of the work. The zero value is none.
+type Suspicion struct{ Cause, Detail string }
+
+// Suspect annotates a verdict whose kind and exit code are final. It changes no other field, and skips a suspicion without a detail.
+func Suspect(v *skerryv1.Verdict, all ...Suspicion) {
+	for _, s := range all {
+		if s.Detail != "" {
+			v.Suspicions = MergeSuspicions(v.Suspicions, &skerryv1.Suspicion{Cause: s.Cause, Detail: s.Detail, Deadline: mayHaveCutOff(s.Cause, v)})
+		}
 	}
+}
+
+// mayHaveCutOff decides whether --fail-on-fault counts a suspicion. Most causes only slow work down, which
+// matters if it had a deadline. Two have ended something, and it is unknown only whether the task needed it.
+func mayHaveCutOff(cause string, v *skerryv1.Verdict) bool {
+	switch cause {
+	case MemoryKill: // a script can survive its child, and exit with 0
+		return true
+	case IdleConnection: // a program that uses the connection gets an error
+		return v.Kind != skerryv1.VerdictExited || v.GetExitCode() != 0
+	}
+	return LooksLikeDeadline(v)
 }
 
 // MergeSuspicions returns one suspicion for each cause: the first with a deadline, or else the first.

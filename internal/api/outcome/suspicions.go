@@ -12,7 +12,7 @@ func Suspicions(all []*skerryv1.Suspicion) string {
 	for _, s := range all {
 		text := s.Cause + ": " + s.Detail
 		if s.Deadline {
-			text += ", and may have missed a deadline"
+			text += ", which may have cut it off"
 		}
 		parts = append(parts, text)
 	}

@@ -25,6 +25,9 @@ var ErrAborted = errors.New("the connection was reset")
 
 // Conn is one connection in a tunnel.
 type Conn struct {
+	// OnRead and OnWrite are called when data has come from the socket, or goes to it. Replace them before Run.
+	OnRead, OnWrite func()
+
 	m   *Mux
 	id  uint64
 	ctx context.Context //nolint:containedctx // its lifetime
@@ -43,7 +46,7 @@ type Conn struct {
 }
 
 func newConn(m *Mux, id uint64) *Conn {
-	c := &Conn{m: m, id: id, credit: Window}
+	c := &Conn{m: m, id: id, credit: Window, OnRead: func() {}, OnWrite: func() {}}
 	c.ctx, c.end = context.WithCancelCause(m.ctx)
 	c.arrived.L, c.credited.L = &c.mu, &c.mu
 	return c
@@ -133,6 +136,7 @@ func (c *Conn) fromSocket(s io.Reader) error {
 	for buf := make([]byte, readSize); ; {
 		n, err := s.Read(buf)
 		if n > 0 {
+			c.OnRead()
 			if !c.spend(n) {
 				return ErrAborted
 			}
@@ -175,6 +179,7 @@ func (c *Conn) toSocket(s io.Writer, closeWrite func() error) error {
 			return closeWrite()
 		}
 		if err == nil {
+			c.OnWrite()
 			_, err = s.Write(data)
 		}
 		if err != nil {

@@ -9,12 +9,12 @@
 //
 // A request has failed if its client leaves, if the supervisor refuses it after a while, or if the sandbox
 // ends first. A request for a host that the policy denies would have failed anyway. A connection that
-// was open when the daemon stopped counts too, because nobody outside it can tell whether it was idle.
+// was in use when the daemon stopped counts too. One that was idle is only a suspicion; Connections has the rule.
 //
 // A program can see its connection break, and exit, long before the daemon's connection to the supervisor
 // ends, because the kernel closes a killed process's descriptors one by one. So:
 //   - At the sandbox's end, the supervisor checks whether the daemon is exiting.
-//   - The failure of open connections dates from when the sandbox last had none. It does not change the
+//   - The failure of open connections dates from the latest change of their Use. It does not change the
 //     commands whose end the daemon has recorded.
 //   - A daemon that stops in order tells the supervisor or records the failure before it closes a connection.
 //

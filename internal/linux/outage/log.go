@@ -12,8 +12,9 @@ import (
 const (
 	// logFile is the supervisor's, and daemonFile the daemon's.
 	logFile, daemonFile = "outages.json", "cutoffs.json"
-	// maxFailures limits the log. Further failures extend the last.
+	// maxFailures limits the log's failures, and separately its idle breaks. Further ones extend the last of their kind.
 	maxFailures = 64
+	idleBreak   = "the cluster reset a connection that was idle"
 )
 
 // Failure is a request that failed. It waited from From to To.
@@ -24,6 +25,8 @@ type Failure struct {
 	What string `json:"what"`
 	// Cause is set in the daemon's log, where What is a whole sentence.
 	Cause string `json:"cause,omitempty"`
+	// Idle is set if only idle connections broke, so that no request is known to have failed.
+	Idle bool `json:"idle,omitempty"`
 }
 
 // Log has a sandbox's failures. It is safe for concurrent use.
@@ -43,12 +46,19 @@ func DaemonLog(dir string) *Log { return &Log{Dir: dir, ofDaemon: true} }
 
 // Record saves a failure in a DaemonLog, after those of earlier daemons.
 func (l *Log) Record(cause, detail string, from time.Time) {
+	l.record(Failure{From: from, What: detail, Cause: cause})
+}
+
+// RecordIdle is Record for a connection that broke while it was idle.
+func (l *Log) RecordIdle(from time.Time) { l.record(Failure{From: from, What: idleBreak, Idle: true}) }
+
+func (l *Log) record(f Failure) {
 	l.mu.Lock()
 	if l.failures == nil {
 		l.failures, _ = readLog(l.Dir, daemonFile) // a power loss ends the sandbox too
 	}
 	l.mu.Unlock()
-	l.append(Failure{From: from, What: detail, Cause: cause})
+	l.append(f)
 	l.save()
 }
 
@@ -59,9 +69,16 @@ func (l *Log) append(f Failure) {
 	defer l.mu.Unlock()
 	l.unsaved = true
 	f.To = time.Now()
-	last := len(l.failures) - 1
+	last, count := -1, 0
+	for i, earlier := range l.failures {
+		if earlier.Idle == f.Idle {
+			last = i
+			count++
+		}
+	}
 	// The many connections that one break ends take one place.
-	if last == maxFailures-1 || l.ofDaemon && last >= 0 && l.failures[last].Cause == f.Cause && f.From.Before(l.failures[last].To) {
+	sameBreak := l.ofDaemon && last >= 0 && l.failures[last].Cause == f.Cause && f.From.Before(l.failures[last].To)
+	if count >= maxFailures || sameBreak {
 		l.failures[last].To = f.To
 		return
 	}
@@ -88,7 +105,7 @@ func (l *Log) save() {
 // Find describes a failure in one of the supervisors' directories while a command ran, or returns "".
 // The zero time as to means that it still runs.
 func Find(from, to time.Time, dirs ...string) string {
-	f, torn := find(logFile, from, to, dirs)
+	f, torn := find(logFile, false, from, to, dirs)
 	switch {
 	case torn:
 		return describe("a request")
@@ -100,12 +117,25 @@ func Find(from, to time.Time, dirs ...string) string {
 
 // FindRecorded is Find for each DaemonLog. It returns the zero value if there is no such failure.
 func FindRecorded(from, to time.Time, dirs ...string) Failure {
-	f, _ := find(daemonFile, from, to, dirs) // the instance's record has the fault too
+	f, _ := find(daemonFile, false, from, to, dirs) // the instance's record has the fault too
 	return f
 }
 
-func find(file string, from, to time.Time, dirs []string) (_ Failure, torn bool) {
-	during := func(f Failure) bool { return !f.To.Before(from) && (to.IsZero() || !f.From.After(to)) }
+// FindIdle is Find for connections that broke while they were idle. It reads both logs.
+func FindIdle(from, to time.Time, dirs ...string) string {
+	for _, file := range []string{logFile, daemonFile} {
+		if f, _ := find(file, true, from, to, dirs); f.Idle { // Find reports a torn log
+			return idleBreak
+		}
+	}
+	return ""
+}
+
+func find(file string, idle bool, from, to time.Time, dirs []string) (_ Failure, torn bool) {
+	during := func(f Failure) bool {
+		beganInTime := to.IsZero() || !f.From.After(to)
+		return f.Idle == idle && beganInTime && !f.To.Before(from)
+	}
 	for _, dir := range dirs {
 		failures, torn := readLog(dir, file)
 		if torn {

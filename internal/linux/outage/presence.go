@@ -80,13 +80,8 @@ func (p *Presence) Allow(hosts []string) error {
 	return p.send(message{kind: msgHosts, data: []byte(text), file: -1})
 }
 
-// SetBusy says whether the sandbox has open connections, which end with the daemon.
-func (p *Presence) SetBusy(busy bool) error {
-	if busy {
-		return p.send(message{kind: msgBusy, file: -1})
-	}
-	return p.send(message{kind: msgIdle, file: -1})
-}
+// SetUse reports the state of the sandbox's connections.
+func (p *Presence) SetUse(use Use) error { return p.send(message{kind: Kind(use), file: -1}) }
 
 // Close leaves the sandbox to its supervisor.
 func (p *Presence) Close() error {

@@ -25,9 +25,10 @@ const (
 	msgDone Kind = 'E'
 	// msgHosts is followed by the patterns of the allowed names, with spaces between them.
 	msgHosts Kind = 'H'
-	// msgBusy and msgIdle say whether the sandbox has open connections.
+	// These report a Use. The supervisors of release 0.7 take msgIdle for msgNone.
 	msgBusy Kind = 'B'
-	msgIdle Kind = 'I'
+	msgIdle Kind = 'O'
+	msgNone Kind = 'I'
 )
 
 const maxMessage = 4096

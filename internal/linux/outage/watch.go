@@ -39,8 +39,9 @@ type brief struct {
 	// listener is of the kind Proxy or Lease. It is -1 until the daemon has sent it.
 	listener listener
 	hosts    hosts
-	// busySince is zero while the sandbox has no open connection.
-	busySince time.Time
+	// use is the state of the sandbox's connections since useSince.
+	use      Use
+	useSince time.Time
 }
 
 // Attend takes over a daemon's connection, and passes it the requests that wait.
@@ -84,10 +85,9 @@ func (b *brief) note(m message) {
 		b.listener = listener{m.kind, m.file}
 	case m.kind == msgHosts:
 		b.hosts = strings.Fields(string(m.data))
-	case m.kind == msgBusy:
-		b.busySince = time.Now()
 	default:
-		b.busySince = time.Time{}
+		b.use = Use(m.kind)
+		b.useSince = time.Now()
 	}
 }
 
@@ -95,8 +95,9 @@ func (b *brief) note(m message) {
 func (w *Watch) begin(left *os.File, b brief) *standIn {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !b.busySince.IsZero() && w.daemon != nil {
-		w.sandbox.Log.add(b.busySince.Add(-promptly), "an open connection") // the message may have waited
+	if open := b.use == Busy || b.use == Idle; open && w.daemon != nil {
+		since := b.useSince.Add(-promptly) // the message may have waited
+		w.sandbox.Log.append(Failure{From: since, What: "an open connection", Idle: b.use == Idle})
 		w.sandbox.Log.save()
 	}
 	if w.daemon != left {

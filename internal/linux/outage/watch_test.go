@@ -86,15 +86,16 @@ func TestASandboxThatEndsBeforeItsDaemonsConnectionIsMarked(t *testing.T) {
 		"stops":   {func(a *attended) { must(a.t, a.Presence.Close()) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, reports := range [][]bool{nil, {true}, {true, false}, {true, false, true}} {
-				a, began, busy := attend(t), time.Now(), false
-				for _, busy = range reports {
-					must(t, a.SetBusy(busy))
+			for _, reports := range [][]Use{nil, {Busy}, {Busy, NoConnection}, {Busy, NoConnection, Busy}, {Busy, Idle}, {Busy, Idle, Busy}} {
+				a, began, use := attend(t), time.Now(), NoConnection
+				for _, use = range reports {
+					must(t, a.SetUse(use))
 				}
 				c.fate(a)
 				a.Watch.Close()
-				if got := Find(began, time.Time{}, a.dir); (got != "") != (c.down && busy) {
-					t.Errorf("after the reports %v: got %q", reports, got)
+				fault, idle := Find(began, time.Time{}, a.dir), FindIdle(began, time.Time{}, a.dir)
+				if (fault != "") != (c.down && use == Busy) || (idle != "") != (c.down && use == Idle) {
+					t.Errorf("after the reports %c: got the fault %q and the suspicion %q", reports, fault, idle)
 				}
 			}
 		})
@@ -104,7 +105,7 @@ func TestASandboxThatEndsBeforeItsDaemonsConnectionIsMarked(t *testing.T) {
 func TestABrokenConnectionHitsACommandThatEndedLongBeforeTheSupervisorNoticed(t *testing.T) {
 	var b brief
 	b.note(message{kind: msgBusy, file: -1})
-	b.listener.fd, b.busySince = -1, b.busySince.Add(-time.Hour)
+	b.listener.fd, b.useSince = -1, b.useSince.Add(-time.Hour)
 	log := &Log{Dir: t.TempDir()}
 	w := Watch{sandbox: Sandbox{Log: log}, daemon: &os.File{}}
 	w.begin(w.daemon, b)

@@ -3125,7 +3125,8 @@ type Suspicion struct {
 	// Such as "image_wait". These differ from the causes of ends.
 	Cause  string `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
 	Detail string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
-	// The end looks like a deadline: the command was killed or cut off, or exited with 124.
+	// The end looks like a deadline: the command was killed or cut off, or exited with 124. It is also set if
+	// a command failed after "idle_connection", and always with "memory_kill".
 	Deadline      bool `protobuf:"varint,3,opt,name=deadline,proto3" json:"deadline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -126,7 +126,7 @@ func faultCount(res *skerryv1.ListInstanceHistoryResponse, one, many string) str
 }
 
 func suspectedCount(res *skerryv1.ListInstanceHistoryResponse) string {
-	return fmt.Sprintf("%d waited long or had another suspicion, which replaced no result; %d of those may have missed a deadline", res.Suspected, res.SuspectedDeadlines)
+	return fmt.Sprintf("%d waited long or had another suspicion, which replaced no result; %d of those may have missed a deadline or been cut off", res.Suspected, res.SuspectedDeadlines)
 }
 
 func (a *app) warnIncompleteHistory(res *skerryv1.ListInstanceHistoryResponse) {

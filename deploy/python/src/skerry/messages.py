@@ -928,7 +928,8 @@ class Suspicion(Message):
     detail: str = ""
 
     deadline: bool = False
-    """The end looks like a deadline: the command was killed or cut off, or exited with 124."""
+    """The end looks like a deadline: the command was killed or cut off, or exited with 124. It is also set if
+    a command failed after "idle_connection", and always with "memory_kill"."""
 
 
 class Verdict(Message):

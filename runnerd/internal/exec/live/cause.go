@@ -100,7 +100,7 @@ func (r Runtime) FaultOf(x *Execution, exit supervisor.Exit, startErr error, sin
 	if notSetUp || exit.Kind == supervisor.KindLost {
 		_ = r.Disk.Check(r.Open) // TroubleSince has the result
 	}
-	if trouble := r.diskTrouble(x, since, notSetUp || exit.Kind == supervisor.KindTimedOut); trouble != "" && !x.Launch.Cleanup {
+	if trouble := r.diskTrouble(x, since, notSetUp); trouble != "" && !x.Launch.Cleanup {
 		return Fault{ending.HostDisk, trouble}
 	}
 	if r.Mounts != nil && !exit.Started.IsZero() {
@@ -108,7 +108,7 @@ func (r Runtime) FaultOf(x *Execution, exit supervisor.Exit, startErr error, sin
 			return Fault{ending.ImageDamaged, lost}
 		}
 	}
-	if detail := outageOf(x, exit); detail != "" {
+	if detail := searchOutages(outage.Find, x, exit); detail != "" {
 		return Fault{ending.DaemonDown, detail}
 	}
 	switch {
@@ -121,27 +121,36 @@ func (r Runtime) FaultOf(x *Execution, exit supervisor.Exit, startErr error, sin
 	return Fault{}
 }
 
-// outageOf describes a request of a command's sandbox that failed because the daemon was down, or returns "".
-// An instance judges its own commands.
-func outageOf(x *Execution, exit supervisor.Exit) string {
+// SuspicionsOf returns what else happened on the host while a command ran. It was launched at a time.
+func (r Runtime) SuspicionsOf(x *Execution, exit supervisor.Exit, since time.Time) []ending.Suspicion {
+	return []ending.Suspicion{
+		{Cause: ending.DiskWait, Detail: r.Disk.StallSince(since)},
+		{Cause: ending.MemoryKill, Detail: r.Kills.UnknownVictim(exit)},
+		{Cause: ending.IdleConnection, Detail: searchOutages(outage.FindIdle, x, exit)},
+	}
+}
+
+// searchOutages looks in the log of a command's own network. An instance judges its own commands.
+func searchOutages(find func(from, to time.Time, dirs ...string) string, x *Execution, exit supervisor.Exit) string {
 	h := x.Process.Handle()
 	if h == nil || x.Plan.RunsIn != "" || exit.Started.IsZero() {
 		return ""
 	}
 	if join := x.Launch.Attachments.Join; join != "" {
-		return outage.Find(exit.Started, exit.Ended, filepath.Join(filepath.Dir(h.Dir()), join))
+		return find(exit.Started, exit.Ended, filepath.Join(filepath.Dir(h.Dir()), join))
 	}
-	return outage.Find(exit.Started, time.Time{}, h.Dir())
+	return find(exit.Started, time.Time{}, h.Dir())
 }
 
-// diskTrouble returns what the disk has done to a command, or "". late says that a stall can explain its end.
-func (r Runtime) diskTrouble(x *Execution, since time.Time, late bool) string {
+// diskTrouble returns what the disk has done to a command, or "". A stall loses no data, so it counts only
+// for a command that the runner could not set up.
+func (r Runtime) diskTrouble(x *Execution, since time.Time, notSetUp bool) string {
 	recently := time.Now().Add(-5 * time.Second)
 	trouble := r.Disk.TroubleSince(since)
 	if trouble == health.Full && r.Disk.TroubleSince(recently) == "" && r.Mounts != nil && r.Mounts.Unmarked(x) {
 		trouble = "" // its instance was idle then
 	}
-	if trouble == "" && late {
+	if trouble == "" && notSetUp {
 		return r.Disk.StallSince(recently)
 	}
 	return trouble

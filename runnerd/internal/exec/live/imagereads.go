@@ -22,7 +22,7 @@ func MarkReads(reads ondemand.Report, v *skerryv1.Verdict) {
 	if detail := reads.Fault(); detail != "" && !hasFault(v) {
 		Fault{ending.ImageUnavailable, detail}.Mark(v)
 	}
-	ending.Suspect(v, ending.ImageWait, reads.LongWait())
+	ending.Suspect(v, ending.Suspicion{Cause: ending.ImageWait, Detail: reads.LongWait()})
 }
 
 func hasFault(v *skerryv1.Verdict) bool {

@@ -20,22 +20,25 @@ type Leases interface {
 
 // ExamineChips adds what happened to a command's chips to its record and its exit, which a rank reports to its
 // gang. Call it before they are released. It returns false if the daemon stops first.
-func (r Runtime) ExamineChips(x *Execution, exit supervisor.Exit) (supervisor.Exit, bool) {
+func (r Runtime) ExamineChips(x *Execution, exit supervisor.Exit) (_ supervisor.Exit, _ ending.Suspicion, ok bool) {
 	holder, how := x.ID, leaseOutcome(exit)
 	if x.Launch.Devices == nil { // its instance may hold some
 		holder, how = x.Plan.RunsIn, continuing(how)
 	}
 	if r.Leases == nil || holder == "" || exit.Kind == supervisor.KindStartFailed {
-		return exit, true
+		return exit, ending.Suspicion{}, true
 	}
 	chips, cause, detail, err := r.Leases.Examine(r.Open, holder, how)
 	if len(chips) > 0 {
 		x.Update(func(record *skerryv1.Execution) { record.Devices = chips })
 	}
-	if cause != "" && !ending.IsFault(string(exit.Cause)) && reasons[exit.Cause] == "" {
+	if !ending.IsFault(cause) {
+		return exit, ending.Suspicion{Cause: cause, Detail: detail}, err == nil
+	}
+	if !ending.IsFault(string(exit.Cause)) && reasons[exit.Cause] == "" {
 		exit.Cause, exit.Detail = exitcause.Cause(cause), strings.TrimPrefix(exit.Detail+"; "+detail, "; ")
 	}
-	return exit, err == nil
+	return exit, ending.Suspicion{}, err == nil
 }
 
 // continuing returns the outcome of a command whose lease outlasts it.

@@ -9,5 +9,5 @@
 // In a batch job, the kernel only counts kills for the whole job, and its log is closed to users.
 // A script may survive its child and exit with 0. So while memory is short, the daemon samples the
 // job's processes. When the count grows, the victim is the process that has vanished and that the
-// kernel would have chosen first.
+// kernel would have chosen first. If no sample shows the victim, all work of that moment gets a suspicion, and keeps its result.
 package hostmemory

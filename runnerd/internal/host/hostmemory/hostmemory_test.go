@@ -110,12 +110,12 @@ func TestI12OnlyTheVictimsSandboxIsMarked(t *testing.T) {
 		}
 		j.count(4) // of a process that no sample has
 		time.Sleep(2 * dyingTime)
-		if k.Hit(20, began) {
+		if k.Hit(20, began) || k.UnknownVictim(supervisor.Exit{Started: began, Ended: time.Now()}) != "" {
 			t.Error("running work is marked while the victim may still show")
 		}
 		for i, size := range []int64{300, 700, 300} { // the first ends while the victim is unknown
 			exit := supervisor.Exit{Kind: supervisor.KindExited, Code: new(0), InitPID: int(size), Started: began, Ended: time.Now(), Usage: supervisor.Usage{MaxRSSBytes: size * mib}}
-			if got := k.Explain(exit); got.HostMemory != (i < 2) || got.Kind != exit.Kind {
+			if got := k.Explain(exit); got.HostMemory != (i == 1) || (k.UnknownVictim(got) != "") != (i == 0) || got.Kind != exit.Kind {
 				t.Errorf("%d MiB: %+v", size, got)
 			}
 		}

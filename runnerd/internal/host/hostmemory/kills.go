@@ -160,10 +160,20 @@ func (k *Kills) Explain(exit supervisor.Exit) supervisor.Exit {
 			return marked(exit, killed)
 		}
 	}
-	if slices.ContainsFunc(k.kills, func(k kill) bool { return k.mayHaveHit(exit) }) {
-		return marked(exit, false)
-	}
 	return exit
+}
+
+// UnknownVictim describes a kill that may have hit a command or an instance, or returns "". Call Explain or Hit first.
+func (k *Kills) UnknownVictim(exit supervisor.Exit) string {
+	if k == nil || exit.Started.IsZero() || exit.HostMemory {
+		return ""
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !slices.ContainsFunc(k.kills, func(k kill) bool { return k.mayHaveHit(exit) }) {
+		return ""
+	}
+	return "the runner ran out of memory, and the kernel killed a process whose task is unknown"
 }
 
 // claim reports whether the kill hit a command. killed says that it ended with SIGKILL.
@@ -185,8 +195,8 @@ func (k *kill) during(exit supervisor.Exit) bool {
 	return !k.before.Before(exit.Started) && !k.after.After(exit.Ended)
 }
 
-// mayHaveHit holds for all work during a kill whose victim is unknown, because a needless mark costs less
-// than a wrong result (I12). Work that still runs has no Kind, and waits for the victim's command to end.
+// mayHaveHit holds for all work during a kill whose victim is unknown.
+// Work that still runs has no Kind, and waits for the victim's command to end.
 func (k *kill) mayHaveHit(exit supervisor.Exit) bool {
 	return k.lineage == nil && k.during(exit) && (exit.Kind != "" || exit.Ended.Sub(k.before) >= exitTime)
 }

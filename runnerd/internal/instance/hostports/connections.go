@@ -11,6 +11,7 @@ import (
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/tunnel"
 	"skerry.internal/internal/format/decodelimit"
+	"skerry.internal/internal/linux/outage"
 )
 
 const (
@@ -31,11 +32,12 @@ func (r *run) reserve(from *decodelimit.Budget, nth int) (reserved *decodelimit.
 // admit takes over a connection.
 func (r *run) admit(ctx context.Context, conn *net.TCPConn, port uint16) {
 	_ = conn.SetLinger(0) // a read reports a closed socket
-	own := r.count(1)
+	own, activity := r.count(1), r.activities.Open()
 	reserved, err := r.reserve(r.h.connections, own)
 	end := func() {
 		reserved.Release()
 		r.count(-1)
+		activity.Close()
 		_ = conn.Close()
 	}
 	switch {
@@ -48,24 +50,30 @@ func (r *run) admit(ctx context.Context, conn *net.TCPConn, port uint16) {
 	default:
 		go func() {
 			defer end()
-			r.forward(ctx, conn, port)
+			r.forward(ctx, conn, port, activity)
 		}()
 	}
 }
 
-// count tells the supervisor whether any connection is open. It records those that a stopping daemon closes.
+// count returns the number of open connections after a change.
 func (r *run) count(change int) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	wasBusy := r.open > 0
 	r.open += change
-	if busy := r.open > 0; busy != wasBusy && r.presence != nil && r.h.ctx.Err() == nil {
-		_ = r.presence.SetBusy(busy) // the sandbox may have ended
-	}
 	return r.open
 }
 
-func (r *run) forward(ctx context.Context, conn *net.TCPConn, port uint16) {
+// reportUse keeps the supervisor informed, so that it records the connections that a stopping daemon closes.
+func (r *run) reportUse() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if use := r.activities.Use(); use != r.use && r.presence != nil && r.h.ctx.Err() == nil {
+		r.use = use
+		_ = r.presence.SetUse(use) // the sandbox may have ended
+	}
+}
+
+func (r *run) forward(ctx context.Context, conn *net.TCPConn, port uint16, activity *outage.Activity) {
 	began := time.Now()
 	t, changed := r.h.route(r.x, port)
 	if t == nil && changed != nil {
@@ -73,13 +81,20 @@ func (r *run) forward(ctx context.Context, conn *net.TCPConn, port uint16) {
 	}
 	err := tunnel.ErrAborted
 	if t != nil {
-		err = t.Open(r.ID, port).Run(ctx, conn)
+		c := t.Open(r.ID, port)
+		c.OnRead, c.OnWrite = activity.Sent, activity.Received
+		activity.Established()
+		err = c.Run(ctx, conn)
 	}
+	daemonStops := r.h.ctx.Err() != nil
 	switch {
 	case err == nil, errors.Is(err, errLeft):
-	case r.h.ctx.Err() != nil:
+	case !daemonStops && errors.Is(err, tunnel.ErrAborted): // a program has reset it
+	case activity.Idle():
+		r.failures.Do(func() { r.BrokeIdle(began) })
+	case daemonStops:
 		r.fail(ending.DaemonDown, began, fmt.Sprintf("a connection to host port %d broke, because the runner's daemon stopped", port))
-	case !errors.Is(err, tunnel.ErrAborted):
+	default:
 		r.cutOff(began, fmt.Sprintf("a connection to host port %d broke, because the runner lost contact with the client", port))
 	}
 }

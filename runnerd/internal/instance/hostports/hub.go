@@ -38,6 +38,8 @@ type Run struct {
 	Adopted bool
 	// Fail records a fault that has affected the instance since a time.
 	Fail func(cause, detail string, since time.Time)
+	// BrokeIdle records that a connection, which began at a time, broke while it was idle.
+	BrokeIdle func(since time.Time)
 }
 
 // Hub has a runner's host ports. It is safe for concurrent use.

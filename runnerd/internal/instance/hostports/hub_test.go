@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -47,9 +48,10 @@ func (shim) Attend(context.Context) (*outage.Presence, []outage.Request, error) 
 // bed has one instance of the agent ann.
 type bed struct {
 	*Hub
-	t      *testing.T
-	shim   shim
-	faults chan string
+	t          *testing.T
+	shim       shim
+	faults     chan string
+	idleBreaks atomic.Int32
 }
 
 func newBed(t *testing.T, ports ...uint32) *bed {
@@ -61,7 +63,8 @@ func newBed(t *testing.T, ports ...uint32) *bed {
 func (b *bed) restart(ports ...uint32) {
 	b.End("in")
 	b.shim = shim{}
-	b.Begin(Run{ID: "in", Agent: "ann", Supervisor: b.shim, Ports: ports, Fail: func(cause, _ string, _ time.Time) { b.faults <- cause }})
+	b.Begin(Run{ID: "in", Agent: "ann", Supervisor: b.shim, Ports: ports, Fail: func(cause, _ string, _ time.Time) { b.faults <- cause },
+		BrokeIdle: func(time.Time) { b.idleBreaks.Add(1) }})
 }
 
 func (b *bed) tunnel(c Client) *Tunnel {
@@ -162,10 +165,29 @@ func TestOnlyALostTunnelIsAFault(t *testing.T) {
 		b.Claim("in", client, []uint32{80}, false)
 		through := b.tunnel(client)
 		b.await(through, func(f *tunnel.Frame) bool { return f.InstanceId == "in" && f.Port == 80 })
+		if _, err := conn.Write([]byte("request")); err != nil {
+			t.Fatal(err)
+		}
+		b.await(through, func(f *tunnel.Frame) bool { return len(f.Data) > 0 })
 		c.end(b, through)
 		if _, err := io.ReadAll(conn); !errors.Is(err, syscall.ECONNRESET) || len(b.faults) != c.faults {
 			t.Errorf("%s: got %v and %d faults", name, err, len(b.faults))
 		}
+	}
+}
+
+func TestI12AnIdleConnectionThatBreaksIsNoFault(t *testing.T) {
+	client := Client{"ann", "a"}
+	b := newBed(t, 80)
+	conn, r := b.dial(80), b.running("in")
+	if _, err := b.Claim("in", client, []uint32{80}, false); err != nil {
+		t.Fatal(err)
+	}
+	through := b.tunnel(client)
+	waittest.Until(t, "the connection is idle", func() bool { return r.activities.Use() == outage.Idle })
+	through.End(io.EOF)
+	if _, err := io.ReadAll(conn); !errors.Is(err, syscall.ECONNRESET) || len(b.faults) != 0 || b.idleBreaks.Load() != 1 {
+		t.Errorf("got %v, %d faults and %d idle breaks", err, len(b.faults), b.idleBreaks.Load())
 	}
 }
 

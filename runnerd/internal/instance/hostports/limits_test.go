@@ -18,7 +18,7 @@ import (
 func (b *bed) beside(agent, family string, ports ...uint32) *bed {
 	other := &bed{Hub: b.Hub, t: b.t, shim: shim{}, faults: make(chan string, 1000)}
 	b.Begin(Run{ID: agent, Agent: agent, Family: family, Supervisor: other.shim, Ports: ports,
-		Fail: func(cause, _ string, _ time.Time) { other.faults <- cause }})
+		Fail: func(cause, _ string, _ time.Time) { other.faults <- cause }, BrokeIdle: func(time.Time) {}})
 	return other
 }
 

@@ -35,9 +35,12 @@ type run struct {
 	attended, named bool
 	knocks          *knocks
 
+	activities outage.Connections
+
 	mu sync.Mutex
-	// presence may be nil.
+	// presence may be nil. use is what it has been told.
 	presence *outage.Presence
+	use      outage.Use
 	open     int
 	waiting  map[*waiter]bool
 	// refused is done when the client has been told of the limit.
@@ -55,6 +58,7 @@ type listener struct {
 
 func newRun(h *Hub, x *instance, of Run) *run {
 	r := &run{Run: of, h: h, x: x, listeners: map[netip.AddrPort]*listener{}, waiting: map[*waiter]bool{}}
+	r.activities.Changed = r.reportUse
 	r.ctx, r.cancel = context.WithCancel(h.ctx)
 	return r
 }

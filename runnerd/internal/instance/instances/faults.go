@@ -44,6 +44,7 @@ func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit
 		if fault := findOutage(x, exit.Started, exit.Ended); fault.Cause != "" {
 			live.Fault{Cause: fault.Cause, Detail: fault.Detail}.Mark(v)
 		}
+		ending.Suspect(v, findIdleBreak(x, exit.Started, exit.Ended))
 	}
 	live.MarkReads(reads, v)
 	noteReads(x)

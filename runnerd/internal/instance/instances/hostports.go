@@ -59,5 +59,6 @@ func (r *Run) openHostPorts(adopted bool) {
 		log.Record(cause, detail, since)
 		x.Note(instancestate.Fault{Cause: cause, Detail: detail})
 	}
+	run.BrokeIdle = log.RecordIdle
 	x.m.HostPorts.Begin(run)
 }

@@ -96,8 +96,20 @@ func (r *Run) checkKills(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
 	status, err := r.Handle().Status(ctx)
-	if err == nil && (status.HostMemory || r.Instance.m.cfg.Kills.Hit(status.LeaderPID, status.Started)) {
-		r.Instance.Note(instancestate.Fault{Cause: ending.HostMemory, Detail: supervisor.HostMemoryDetail})
+	if err != nil {
+		return err
 	}
-	return err
+	if status.HostMemory || r.Instance.m.cfg.Kills.Hit(status.LeaderPID, status.Started) {
+		r.Instance.Note(instancestate.Fault{Cause: ending.HostMemory, Detail: supervisor.HostMemoryDetail})
+		return nil
+	}
+	r.noteUnknownVictim(supervisor.Exit{Started: status.Started, Ended: time.Now()})
+	return nil
+}
+
+// noteUnknownVictim annotates a run that may have lost a background process.
+func (r *Run) noteUnknownVictim(exit supervisor.Exit) {
+	if detail := r.Instance.m.cfg.Kills.UnknownVictim(exit); detail != "" {
+		r.Instance.Note(instancestate.Suspected{{Cause: ending.MemoryKill, Detail: detail, Deadline: true}})
+	}
 }

@@ -22,7 +22,13 @@ func findOutage(x *Instance, from, to time.Time) instancestate.Fault {
 	return instancestate.Fault{Cause: f.Cause, Detail: f.What}
 }
 
-// markOutage marks a live instance if one of its run's requests has failed so.
+// findIdleBreak is findOutage for connections that broke while they were idle. Call it after findOutage.
+func findIdleBreak(x *Instance, from, to time.Time) ending.Suspicion {
+	in := x.Record().Launch.Instance
+	return ending.Suspicion{Cause: ending.IdleConnection, Detail: outage.FindIdle(from, to, in.Dir, in.Sandbox.Join)}
+}
+
+// markOutage marks a live instance if one of its run's requests has failed so, and annotates it if an idle connection broke.
 func markOutage(x *Instance) {
 	r := x.Record()
 	if !r.Live() || r.Preparing || r.Status.Started == nil || r.Hit() {
@@ -30,5 +36,8 @@ func markOutage(x *Instance) {
 	}
 	if fault := findOutage(x, r.Status.Started.AsTime(), time.Time{}); fault.Cause != "" {
 		x.Note(fault)
+	}
+	if s := findIdleBreak(x, r.Status.Started.AsTime(), time.Time{}); s.Detail != "" {
+		x.Note(instancestate.Suspected{{Cause: s.Cause, Detail: s.Detail}})
 	}
 }

@@ -92,7 +92,9 @@ func (r *Run) watch() {
 		if why := r.cutBy(exit); why != nil {
 			r.Instance.Note(instancestate.Stop{Cause: ending.PilotEnded, Reason: live.CutOffReason + " (" + why.Reason + ")", Kill: true})
 		}
-		r.Instance.Note(instancestate.Exited{Exit: r.Instance.m.cfg.Kills.Explain(r.examine(exit))})
+		exit = r.Instance.m.cfg.Kills.Explain(r.examine(exit))
+		r.noteUnknownVictim(exit)
+		r.Instance.Note(instancestate.Exited{Exit: exit})
 	}
 }
 

@@ -14,7 +14,7 @@ func (x *Instance) noteSuspicions(v *skerryv1.Verdict, main bool) {
 	}
 	if main && v.Kind == skerryv1.VerdictCancelled && stoppedBy(r, ending.Requested) {
 		for _, s := range v.Suspicions {
-			s.Deadline = r.StopCutsOff(v)
+			s.Deadline = s.Cause == ending.MemoryKill || r.StopCutsOff(v)
 		}
 	}
 	if ending.AddsSuspicion(r.Status.Suspicions, v.Suspicions...) {
