@@ -179,7 +179,7 @@ quick: $(if $(DRY),build-testrun,build-tests bin/tools/golangci-lint) ## Lint an
 	@GOFLAGS="$$(go env GOFLAGS) -trimpath" $(RUN_SAMPLE) -plan quick $(CHANGE) -lint deploy/scripts/lint-files.sh ./...
 
 # The suite NAME is the target test-NAME.
-LONG_SUITES := install wheel hosts fresh sample load cold restarted newest harness services docker docker-tools campaign slurm slurm-vm kubernetes stack model vm old-kernel density nfs packages site-calls site
+LONG_SUITES := install wheel hosts fresh sample load cold restarted newest harness humaneval services docker docker-tools campaign slurm slurm-vm kubernetes stack model vm old-kernel density nfs packages site-calls site
 RELEASE_STEPS := check-generated lint compat cross test test-all race $(addprefix test-,$(LONG_SUITES))
 SUITES := $(LONG_SUITES) slow tools podman
 UNKNOWN_SUITES = $(filter-out $(SUITES),$(SUITE))
@@ -225,6 +225,12 @@ test-harness: TEST_PARALLEL = 1
 test-harness: build-tests #: Run the published Harbor, Inspect, SWE-bench, mini-swe-agent, SWE-ReX and Codex (as root; installs them)
 	@deploy/scripts/setup.sh harness
 	@$(RUN_TESTS) -tags harness -run '^TestHarness' ./e2e/clients ./e2e/slurm
+
+SAMPLES :=
+test-humaneval: TEST_TIMEOUT = 2h
+test-humaneval: build-tests #: Score HumanEval through Inspect with Docker, a warm runner and cold runners (as root; SAMPLES=12 for a part)
+	@deploy/scripts/setup.sh humaneval
+	@HUMANEVAL_SAMPLES='$(SAMPLES)' $(RUN_TESTS) -tags harness -run '^TestHumanEval$$' ./e2e/humaneval
 
 test-services: build-tests #: Run real network clients, PostgreSQL and Redis in instances (as root; builds a Debian image)
 	@deploy/scripts/setup.sh services

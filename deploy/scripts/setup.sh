@@ -121,6 +121,7 @@ for_tools() {
 for_long() { for_tools; later+=(foreign_python conda_and_ray); }
 for_newest() { for_tools; later+=(newest_engines); }
 for_harness() { for_tools; later+=(harnesses codex); }
+for_humaneval() { for_test; for_debian; for_docker; for_bootstrap; later+=(harnesses humaneval newer_docker_engine); }
 for_docker-tools() { for_tools; later+=(docker_tools); }
 for_services() { for_tools; later+=(services); }
 for_emulation() { for_qemu; later+=(foreign_python); }
@@ -452,6 +453,21 @@ harnesses() {
 	# conda-forge's builds of Compose 5 report the version "dev", which Inspect refuses.
 	conda_tool compose2 bin/docker-compose docker-compose=2.40.1
 }
+
+# Inspect refuses a daemon before version 24, so this is Debian 13's, with the libraries that it needs.
+newer_docker_engine() {
+	local to=$tools/dockerd-debian13
+	[ ! -e $to ] || return 0
+	need_root "Debian 13's docker.io"
+	echo "setup: unpacking Debian 13's docker.io in $to"
+	"${sudo[@]}" rm -rf $to.new
+	"${sudo[@]}" mmdebstrap --quiet --variant=extract --include=docker.io,tini trixie $to.new
+	"${sudo[@]}" ln -sf tini-static $to.new/usr/bin/docker-init
+	"${sudo[@]}" mv $to.new $to
+}
+
+# HumanEval's problems, which its package on PyPI contains.
+humaneval() { venv humaneval e2e/humaneval/testdata/requirements.txt; }
 
 # Its only dependency is the program for this platform, at the same version.
 codex() {

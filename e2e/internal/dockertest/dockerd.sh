@@ -12,6 +12,10 @@ mkdir "$dir/packages"
 mount --bind -o ro "$packages" "$dir/packages"
 mount -t tmpfs none /run
 mount -t tmpfs none /opt
+# The packages of a newer distribution bring their own C library.
+if [ -n "$(compgen -G "$dir/packages/usr/lib/*/libc.so.6")" ]; then
+	mount --bind "$dir/packages/usr" /usr
+fi
 
 # Version 20 writes a key to /etc/docker by default.
 case $(dockerd --version) in

@@ -25,15 +25,21 @@ var dockerd string
 // The daemon has no images, and sees neither the test's ports nor its later mounts.
 func Reference(t *testing.T, env ...string) *Listener {
 	t.Helper()
-	requireRoot(t)
 	tooltest.Require(t, "dockerd")
+	return ReferenceFrom(t, DockerPackages, env...)
+}
+
+// ReferenceFrom is Reference for the daemon in another directory of unpacked packages.
+func ReferenceFrom(t *testing.T, packages string, env ...string) *Listener {
+	t.Helper()
+	requireRoot(t)
 	dir := TempDir(t, 0)
 	cgroup := "skerry-test-" + filepath.Base(dir)
 	l := newShell(t, 0, append([]string{"DOCKER_HOST=unix://" + dir + "/docker.sock"}, env...))
 	l.Env = l.own
 
 	d := &devtest.Dev{T: t}
-	d.Cmd = exec.Command("unshare", "--mount", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", dockerd, "dockerd.sh", DockerPackages, dir, cgroup)
+	d.Cmd = exec.Command("unshare", "--mount", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", dockerd, "dockerd.sh", packages, dir, cgroup)
 	d.Cmd.Env = []string{"PATH=/usr/bin:/bin"}
 	d.Cmd.Stderr = &d.Log
 	must(t, d.Cmd.Start())
