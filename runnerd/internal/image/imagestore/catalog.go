@@ -23,6 +23,7 @@ const maxNames = 1000
 type catalog struct {
 	store *cas.Store
 	holds *holds
+	usage *usageLog
 	// runs has the native architecture, and then the emulated ones.
 	runs []string
 	// writing is held for a whole change, and mu only while the maps are used.
@@ -46,8 +47,8 @@ type catalog struct {
 	releases atomic.Int64
 }
 
-func loadCatalog(ctx context.Context, store *cas.Store, holds *holds, log *slog.Logger) (*catalog, error) {
-	c := &catalog{store: store, holds: holds, images: map[string]map[string]*image{}, names: map[nameKey]*image{}, ledger: newLedger(),
+func loadCatalog(ctx context.Context, store *cas.Store, holds *holds, usage *usageLog, log *slog.Logger) (*catalog, error) {
+	c := &catalog{store: store, holds: holds, usage: usage, images: map[string]map[string]*image{}, names: map[nameKey]*image{}, ledger: newLedger(),
 		unreadable: map[string]cas.Digest{}, loans: map[string]*skerryv1.ImageLoan{}}
 	pins, err := store.Pinned(ctx)
 	for _, p := range pins {
@@ -64,6 +65,7 @@ func loadCatalog(ctx context.Context, store *cas.Store, holds *holds, log *slog.
 		}
 		c.index(img)
 	}
+	usage.restore(c.all())
 	// A crash can leave a name on the image that had it before.
 	for _, img := range c.all() {
 		if err := c.dropMovedNames(ctx, img); err != nil {
@@ -168,10 +170,30 @@ func (c *catalog) find(agent string, r ref, holder string) *image {
 func (c *catalog) byID(id, holder string) *image {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if owners := c.images[id]; len(owners) > 0 {
-		return c.held(owners[slices.Min(slices.Collect(maps.Keys(owners)))], holder)
+	if img := c.anyCopy(id); img != nil {
+		return c.held(img, holder)
 	}
 	return nil
+}
+
+// holdAgain is byID for a holder that had the image before. That is no new use, so a discarded image stays discarded.
+func (c *catalog) holdAgain(id, holder string) *image {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	img := c.anyCopy(id)
+	if img != nil {
+		c.holds.add(holder, id)
+	}
+	return img
+}
+
+// anyCopy prefers a registry's copy of an image. The caller holds mu.
+func (c *catalog) anyCopy(id string) *image {
+	owners := c.images[id]
+	if len(owners) == 0 {
+		return nil
+	}
+	return owners[slices.Min(slices.Collect(maps.Keys(owners)))]
 }
 
 // layer returns a blob that serves as l, from a registry's image or one of owner's. It is zero if there is none.
@@ -194,7 +216,7 @@ func (c *catalog) layer(owner string, l Layer) blob {
 func (c *catalog) held(img *image, holder string) *image {
 	if holder != "" {
 		c.holds.add(holder, img.id)
-		img.want()
+		c.want(img)
 	}
 	return img
 }
@@ -207,6 +229,7 @@ func (c *catalog) touch(ids []string) (deleted bool) {
 		for _, img := range c.images[id] {
 			img.touch()
 			img.used.ended.Store(true)
+			c.usage.save(img)
 			deleted = deleted || img.Deleted || img.isDiscarded()
 			c.releases.Add(1)
 		}
@@ -229,7 +252,7 @@ func (c *catalog) add(ctx context.Context, img *image) (*image, error) {
 	if whole := c.copyOf(img.id, true); whole != nil && img.Loan != nil {
 		next.blobs, next.Loan = whole.blobs, nil
 	}
-	next.expect()
+	c.expect(next)
 	c.mu.Lock()
 	for text, n := range img.Names {
 		if other := c.names[img.nameKey(text)]; other == nil || !other.Names[text].Given.After(n.Given) {
@@ -250,6 +273,7 @@ func (c *catalog) write(ctx context.Context, img *image) error {
 	if err := img.save(ctx, c.store); err != nil {
 		return err
 	}
+	c.usage.save(img)
 	delete(c.unreadable, img.pin())
 	var errs []error
 	for _, loser := range c.index(img) {
@@ -323,7 +347,7 @@ func (c *catalog) unpin(ctx context.Context, img *image) (bool, error) {
 	return true, nil
 }
 
-// saveUse writes an image's last use, so that it is known after a restart.
+// saveUse writes an image's last use, so that it is known even without the usageLog.
 func (c *catalog) saveUse(ctx context.Context, img *image) error {
 	c.writing.Lock()
 	defer c.writing.Unlock()

@@ -26,8 +26,8 @@ func (s *Space) Delete(ctx context.Context, owner string, req *skerryv1.DeleteIm
 	}
 	garbage, _ := s.catalog.garbage.size()
 	prunes, pressed := req.GetReclaim() || req.GetUnnamed(), low || garbage > cfg.Spare(ctx)/spareShare
-	unknown := s.catalog.garbage.collections.Load() == 0 // an earlier daemon may have left some
-	if !(garbage > 0 && (prunes || pressed) || prunes && unknown) {
+	needed := prunes || pressed
+	if !needed || !s.catalog.garbage.mayExist() {
 		return freed, nil
 	}
 	done, err := s.awaitTurn(ctx)
@@ -125,7 +125,7 @@ func (s *Space) removeVariant(ctx context.Context, agent string, r ref, img *ima
 	}
 	if left := s.catalog.owned(agent, ref{id: img.id}); !img.isStep() && (left == nil || left.Deleted || left.hasOnlyCacheNames(stepDigits, forcedDigits)) {
 		s.catalog.discardSteps(img)
-		s.built.Store(agent, img.builtAt())
+		s.catalog.usage.setBuilt(agent, img.builtAt())
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (s *Space) releasePulled(agent, text string) error {
 	}
 	for _, img := range variants {
 		if img.soleUser() == userKey(agent) {
-			img.used.discarded.Store(true)
+			s.catalog.discard(img)
 			s.catalog.releases.Add(1)
 		}
 	}

@@ -41,15 +41,21 @@ func (img *image) isDiscarded() bool {
 }
 
 // want notes that work is about to use the image.
-func (img *image) want() {
+func (c *catalog) want(img *image) {
 	img.touch()
 	img.used.discarded.Store(false)
+	c.usage.save(img)
 }
 
 // expect is want for work that does not hold the image yet, and whose admission must not evict it.
-func (img *image) expect() {
-	img.want()
+func (c *catalog) expect(img *image) {
 	img.used.ended.Store(false)
+	c.want(img)
+}
+
+func (c *catalog) discard(img *image) {
+	img.used.discarded.Store(true)
+	c.usage.save(img)
 }
 
 // builtAt returns when the latest build of the image ended.
@@ -66,7 +72,7 @@ func (img *image) builtAt() time.Time {
 // discardSteps marks the steps that built a deleted image, unless a later build has used them.
 func (c *catalog) discardSteps(deleted *image) {
 	if last := c.owned(deleted.Agent, ref{id: deleted.id}); last != nil { // the last step can have the image's ID
-		last.used.discarded.Store(true)
+		c.discard(last)
 	}
 	seen := map[string]bool{"": true}
 	for id := deleted.Parent; !seen[id]; {
@@ -75,7 +81,7 @@ func (c *catalog) discardSteps(deleted *image) {
 		if step == nil || !step.isStep() || step.lastUsed().After(deleted.builtAt()) {
 			return
 		}
-		step.used.discarded.Store(true)
+		c.discard(step)
 		id = step.Parent
 	}
 }

@@ -52,6 +52,9 @@
 // Those images are discarded: they lose their trees at once, and are the first to be evicted. A running
 // build holds nothing between its steps, so only a step's last use shows that no build needs it; see Space.
 //
+// Each image's last use, and whether it is discarded, are in images/usage.jsonl, so a restart changes no
+// eviction; see usageLog. Release 0.7 deletes that file when it starts, and relies on the records.
+//
 // Each layer has a file with extended attributes beside it, which shows whether a backup has
 // dropped them. An unpacked layer is then unpacked again, and a writable one is refused.
 //

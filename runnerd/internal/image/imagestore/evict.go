@@ -11,7 +11,7 @@ import (
 const (
 	// grace protects an image between its snapshot or copy and its first use.
 	grace = 5 * time.Minute
-	// saveUseAfter is how stale the stored time of last use may be.
+	// saveUseAfter is how stale a record's time of last use may be.
 	saveUseAfter = time.Hour
 	// keepSpools is how long a failed pull can be resumed.
 	keepSpools = 24 * time.Hour
@@ -29,6 +29,7 @@ func (v *evictor) evict(ctx context.Context, now time.Time) error {
 		switch idle := now.Sub(img.lastUsed()); {
 		case v.holds.has(img.id):
 			img.touch()
+			v.catalog.usage.save(img)
 		case img.Deleted, after > 0 && idle > after:
 			errs = append(errs, e.drop(ctx, img))
 		case img.isDiscarded():
@@ -44,7 +45,7 @@ func (v *evictor) evict(ctx context.Context, now time.Time) error {
 			errs = append(errs, v.catalog.saveUse(ctx, img))
 		}
 	}
-	errs = append(errs, e.shrink(ctx, now, packable, droppable), v.evictSpools(ctx, e.census, now, now))
+	errs = append(errs, e.shrink(ctx, now, packable, droppable), v.evictSpools(ctx, e.census, now, now), v.catalog.compactUsage())
 	return errors.Join(errs...)
 }
 

@@ -33,6 +33,12 @@ func (g *garbage) size() (bytes int64, since time.Time) {
 	return g.bytes, g.since
 }
 
+// mayExist is true until the first collection, because an earlier daemon may have left garbage.
+func (g *garbage) mayExist() bool {
+	bytes, _ := g.size()
+	return bytes > 0 || g.collections.Load() == 0
+}
+
 // collect returns the bytes that it has freed. Calls must not overlap.
 func (g *garbage) collect(ctx context.Context, reclaim func(context.Context) (int64, error)) (int64, error) {
 	bytes, _ := g.size()

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -69,9 +70,11 @@ type image struct {
 	used  *use
 }
 
-// use is the time of an image's last use, in Unix nanoseconds.
+// use is the time of an image's last use, in Unix nanoseconds. The usageLog stores it.
 type use struct {
 	atomic.Int64
+	// id is random. An agent's tag of a registry's image shares that image's use, and so its id.
+	id uint64
 	// ended: a holder has released the image since it was stored.
 	ended atomic.Bool
 	// discarded is set if the image was released, or is a build step of a deleted one, and nobody has wanted it since.
@@ -82,7 +85,7 @@ type use struct {
 
 func newImage(c contents, blobs map[digest.Digest]blob, r record) (*image, error) {
 	r.Manifest = digest.FromBytes(c.rawManifest)
-	img := &image{record: r, id: string(r.Manifest), blobs: map[digest.Digest]blob{}, used: new(use)}
+	img := &image{record: r, id: string(r.Manifest), blobs: map[digest.Digest]blob{}, used: &use{id: rand.Uint64()}}
 	img.used.Store(r.Used.UnixNano())
 	img.fixed = &skerryv1.Image{Id: img.id, Architecture: c.config.Architecture, Config: configOf(c.config.Config), HostSystem: c.manifest.Annotations[hostSystemKey] != ""}
 	for _, i := range c.manifest.stack() {

@@ -32,7 +32,7 @@ func (m Mounted) Check(agent, text, field string) error {
 	}
 	stored := m.store.catalog.meanings(agent, r)
 	for _, img := range stored {
-		img.expect()
+		m.store.catalog.expect(img)
 	}
 	if len(stored) > 0 || m.ownID(agent, text) {
 		return nil

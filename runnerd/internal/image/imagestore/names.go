@@ -27,7 +27,7 @@ func (s *Store) List(req *skerryv1.ListStoredImagesRequest) (images []*skerryv1.
 	if req.GetImage() != "" && !req.GetEverybody() {
 		found = s.catalog.meanings(req.GetAgent(), only)
 		if img := cmp.Or(found...); img != nil && only.named != nil && isStepName(only.text) { // a build continues from it
-			img.want()
+			s.catalog.want(img)
 		}
 	} else {
 		found = s.catalog.all()
@@ -134,7 +134,7 @@ func (c *catalog) addCopy(ctx context.Context, img *image) (*image, error) {
 	c.mu.Lock()
 	for text := range img.Names {
 		if other := c.names[img.nameKey(text)]; other != nil && !other.evictable() {
-			other.expect()
+			c.expect(other)
 		}
 	}
 	c.mu.Unlock()

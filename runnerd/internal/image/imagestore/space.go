@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,9 +25,6 @@ type Space struct {
 	catalog *catalog
 	// turn is held for a collection, and for all of Free.
 	turn chan struct{}
-	// built has, by agent, when the image that it deleted last was built. Steps that were last used
-	// earlier have been idle for that image's whole life.
-	built sync.Map
 	// exhaustedAt is catalog.releases as it was when Watch last freed too little for new work.
 	exhaustedAt atomic.Int64
 }
@@ -73,8 +69,7 @@ func (s *Space) isIdleStep(img *image) bool {
 	if img.outlivedContainer() {
 		return true
 	}
-	built, known := s.built.Load(img.Agent)
-	return img.isStep() && (time.Since(img.lastUsed()) > grace || known && img.lastUsed().Before(built.(time.Time)))
+	return img.isStep() && (time.Since(img.lastUsed()) > grace || img.lastUsed().Before(s.catalog.usage.lastBuilt(img.Agent)))
 }
 
 // Free evicts and collects garbage until enough returns true, and reports whether it has.
@@ -117,9 +112,9 @@ func (s *Space) free(ctx context.Context, sources []source, enough func() bool) 
 	return false
 }
 
-// collectAny reports whether there was garbage. The caller has the turn.
+// collectAny reports whether there may have been garbage. The caller has the turn.
 func (s *Space) collectAny(ctx context.Context) bool {
-	if bytes, _ := s.catalog.garbage.size(); bytes == 0 {
+	if !s.catalog.garbage.mayExist() {
 		return false
 	}
 	if _, err := s.catalog.garbage.collect(ctx, s.evictor.cfg.Reclaim); ctx.Err() == nil {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -56,6 +55,20 @@ func withTask(t *testing.T) *fixture {
 	return f
 }
 
+// resume restarts the store as a runner does: the configuration stays, and "instance" holds its images again.
+func (f *fixture) resume() {
+	held, spare := f.holds.names("instance"), f.cfg.Spare
+	f.restart()
+	f.cfg.Spare = spare
+	for _, id := range held {
+		if f.catalog.byID(id, "") != nil { // the others are layers
+			_, err := f.Hold(id, "instance")
+			must(f.t, err)
+		}
+	}
+	f.evictor.started.Store(true)
+}
+
 func never() bool { return false }
 
 func TestWhichStepsOutlastTheirImage(t *testing.T) {
@@ -89,6 +102,7 @@ func TestWhichStepsOutlastTheirImage(t *testing.T) {
 		"bob's quota":    {events{rmi, func(f *fixture) { f.remove("bob", &skerryv1.DeleteImageRequest{Release: true}) }}, "1234"},
 		"not deleted":    {events{short, atQuota}, "1234"},
 		"in use":         {events{func(f *fixture) { f.use("ann", "task", "instance") }, rmi, short}, "234"},
+		"used until now": {events{func(f *fixture) { f.use("ann", "task", "instance") }, rmi, func(f *fixture) { f.Release("instance") }, atQuota}, "14"},
 		"forced":         {events{force, rmi, short}, "34"},
 		"forced and run": {events{force, rmi, run, short}, "4"},
 		"reused before":  {events{lookUp, rmi, short}, "24"},
@@ -96,16 +110,21 @@ func TestWhichStepsOutlastTheirImage(t *testing.T) {
 		"mounting":       {events{rmi, mount, short}, "24"},
 		"reused after":   {events{rmi, lookUp, short}, "24"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			f := withTask(t)
-			for _, event := range c.events {
-				event(f)
-			}
-			if got := f.steps(); got != c.want || f.read("ann", "base", "file") != "base" {
-				t.Errorf("the steps %s remain, want %s", got, c.want)
-			}
-		})
+		for _, restarts := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", restarts ", restarts), func(t *testing.T) {
+				t.Parallel()
+				f := withTask(t)
+				for _, event := range c.events {
+					if restarts {
+						f.resume()
+					}
+					event(f)
+				}
+				if got := f.steps(); got != c.want || f.read("ann", "base", "file") != "base" {
+					t.Errorf("the steps %s remain, want %s", got, c.want)
+				}
+			})
+		}
 	}
 }
 
@@ -128,7 +147,6 @@ func TestOnlyItsSoleUserReleasesARegistrysImage(t *testing.T) {
 	f.read("bob", refs["used"], "file")
 	_, err := f.Pull(t.Context(), "bob", refs["pulled"])
 	must(t, err)
-	must(t, f.evict(t.Context(), time.Now()))
 	f.restart()
 	f.use("ann", refs["held"], "instance")
 	for _, agent := range []string{"bob", "ann"} {

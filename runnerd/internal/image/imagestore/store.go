@@ -120,7 +120,7 @@ func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, r
 	s := &Store{Emulators: cfg.Emulators, cfg: cfg, cas: store, holds: newHolds(), log: log}
 	s.Builds = builds.New(filepath.Join(cfg.Probe.Dir, buildDir))
 	var err error
-	if s.catalog, err = loadCatalog(ctx, store, s.holds, log); err != nil {
+	if s.catalog, err = loadCatalog(ctx, store, s.holds, newUsageLog(cfg.Probe.Dir, log), log); err != nil {
 		return nil, fmt.Errorf("load images: %w", err)
 	}
 	s.catalog.runs = cfg.Emulators.Runs()
@@ -236,10 +236,16 @@ func (v Variant) Use(ctx context.Context, agent, ref, holder string) (Unpacked, 
 
 // Hold is Use for the image of a running or stopped instance, even if its owner has deleted it.
 // It waits for no other runner, so Borrower.MakeMountable must precede a new mount.
-func (s *Store) Hold(id, holder string) (Unpacked, error) { return s.hold(s.life, "", id, holder) }
+func (s *Store) Hold(id, holder string) (Unpacked, error) {
+	return s.unpackHeld(s.life, "", id, holder, s.catalog.holdAgain(id, holder))
+}
 
 func (s *Store) hold(ctx context.Context, agent, id, holder string) (Unpacked, error) {
-	img := s.catalog.byID(id, holder)
+	return s.unpackHeld(ctx, agent, id, holder, s.catalog.byID(id, holder))
+}
+
+// unpackHeld unpacks img, which is nil if the catalog has no image with that ID.
+func (s *Store) unpackHeld(ctx context.Context, agent, id, holder string, img *image) (Unpacked, error) {
 	if img == nil && s.catalog.wasUnreadable(id) {
 		s.holds.add(holder, id)
 		return Unpacked{}, explain(fieldImage, cas.ErrCorrupt)

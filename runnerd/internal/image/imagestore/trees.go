@@ -126,7 +126,7 @@ func loadTrees(o layer.Options, holds *holds, log *slog.Logger) (*trees, error) 
 		return nil, err
 	}
 	for _, e := range areas {
-		if e.Name() == spoolDir || e.Name() == buildDir {
+		if e.Name() == spoolDir || e.Name() == buildDir || e.Name() == usageFile {
 			continue
 		}
 		a := area{dir: filepath.Join(o.Dir, e.Name())}

@@ -40,7 +40,7 @@ func (v Variant) Check(agent, text, field string) error {
 		return err
 	}
 	if img := v.Store.catalog.find(agent, r, ""); img != nil {
-		img.expect()
+		v.Store.catalog.expect(img)
 		return v.checkRuns(img)
 	}
 	if v.Architecture != "" && !slices.Contains(v.Store.Emulators.Runs(), v.Architecture) {
