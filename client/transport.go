@@ -12,6 +12,7 @@ import (
 	"skerry.internal/client/internal/failover"
 	"skerry.internal/internal/api/bearer"
 	"skerry.internal/internal/api/origin"
+	"skerry.internal/internal/base/earlyresponse"
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/envproxy"
 	"skerry.internal/internal/base/errorbody"
@@ -61,8 +62,9 @@ func newTransport(cfg Config) (*transport, error) {
 	duplex.Protocols = new(http.Protocols)
 	duplex.Protocols.SetHTTP2(true)
 	duplex.Protocols.SetUnencryptedHTTP2(true)
+	keepsRefusals := earlyresponse.ReadAhead{Next: earlyresponse.Keep(calls)}
 	endpoints := splitEndpoints(cfg.Endpoint)
-	return &transport{token: cfg.Token, calls: failover.New(endpoints, calls), duplex: failover.New(endpoints, duplex), pools: []*http.Transport{calls, duplex}}, nil
+	return &transport{token: cfg.Token, calls: failover.New(endpoints, keepsRefusals), duplex: failover.New(endpoints, duplex), pools: []*http.Transport{calls, duplex}}, nil
 }
 
 // RoundTrip implements http.RoundTripper.

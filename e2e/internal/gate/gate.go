@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"skerry.internal/internal/base/earlyresponse"
 )
 
 // Gate passes calls from several listeners through one hook.
@@ -109,11 +111,15 @@ func (g *Gate) admit(r *http.Request, counts bool) error {
 }
 
 // transport keeps each call's version of HTTP. It reuses no connection, because the server may have restarted.
-type transport struct{ http1, http2 *http.Transport }
+type transport struct {
+	http1 http.RoundTripper
+	http2 *http.Transport
+}
 
 func newTransport(to Target) transport {
 	t := transport{
-		http1: &http.Transport{DialContext: to.dial, DisableCompression: true, DisableKeepAlives: true},
+		// Without keep-alive, a server that refuses an upload closes the connection immediately.
+		http1: earlyresponse.Keep(&http.Transport{DialContext: to.dial, DisableCompression: true, DisableKeepAlives: true}),
 		http2: &http.Transport{DialContext: to.dial, DisableCompression: true, DisableKeepAlives: true, Protocols: new(http.Protocols)},
 	}
 	t.http2.Protocols.SetUnencryptedHTTP2(true)
