@@ -154,9 +154,7 @@ func newDevInGroups(t *testing.T, uid int, ranged bool, groups string, args ...s
 	return d
 }
 
-func TestI10AnAgentCannotTakeAllOfInotify(t *testing.T) {
-	t.Parallel()
-	const takeAll = `python3 -c '
+const takeAllInotify = `python3 -c '
 import ctypes, os, time
 libc, full = ctypes.CDLL(None), False
 while not full:  # each process has few descriptors
@@ -164,6 +162,9 @@ while not full:  # each process has few descriptors
     if os.fork() == 0:
         time.sleep(1000)
     os.closerange(3, 200)'`
+
+func TestI10AnAgentCannotTakeAllOfInotify(t *testing.T) {
+	t.Parallel()
 	for i, mode := range []string{"single", "range"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
@@ -176,8 +177,8 @@ while not full:  # each process has few descriptors
 			if in := own.Get(); in.RootMode != mode {
 				t.Fatalf("%v", in)
 			}
-			ann.Start(nil).Prints(takeAll, "")
-			ann.Start(nil).Prints(takeAll, "")
+			ann.Start(nil).Prints(takeAllInotify, "")
+			ann.Start(nil).Prints(takeAllInotify, "")
 			devtest.Refuse(t, ann.Files().WatchInstanceFiles, &skerryv1.WatchInstanceFilesRequest{InstanceId: own.ID, Path: "/etc"}, problem.LimitExceeded, "inotify")
 			devtest.Succeed(t, bob.Files().WatchInstanceFiles, &skerryv1.WatchInstanceFilesRequest{InstanceId: other.ID, Path: "/etc"})
 			const works = `python3 -c 'import ctypes; print(ctypes.CDLL(None).inotify_init() >= 0)'`
@@ -189,6 +190,33 @@ while not full:  # each process has few descriptors
 			other.Prints("true", "")
 			other.Prints("mkdir -m 700 a/b/new; echo 2 >a/b/new/f; chown -R app a/b/new a/b/f; mv a/b a/c", "")
 			bob.Client().Prints(t, nil, "echo 3 | tee -a a/c/f >>a/c/new/f; cat a/c/f a/c/new/f", "1\n3\n2\n3\n")
+		})
+	}
+}
+
+func TestI10ARestartGivesNoSecondShareOfInotify(t *testing.T) {
+	t.Parallel()
+	const works = `python3 -c 'import ctypes; print(ctypes.CDLL(None).inotify_init() >= 0)'`
+	for i, survivor := range []string{"instance", "instance with a range", "command"} {
+		t.Run(survivor, func(t *testing.T) {
+			t.Parallel()
+			d := newOrdinaryDev(t, 54478+i, survivor == "instance with a range")
+			ann, bob, eve := d.MachinesOf(t, "ann"), d.MachinesOf(t, "bob"), d.MachinesOf(t, "eve")
+			bob.Start(nil).Prints("true", "")
+			if survivor == "command" {
+				id := ann.Client().Start(t, takeAllInotify+"; echo full; sleep 1000", &skerryv1.RunOptions{Concurrent: new(true)}).Id
+				d.Eventually("the command has its share", func() bool { return ann.Client().Log(t, id, "stdout") != "" })
+			} else {
+				ann.Start(nil).Prints(takeAllInotify, "")
+			}
+			for _, end := range []func(){d.Kill, d.Stop} {
+				end()
+				d.Start()
+				// bob has a sandbox from before the restart, and eve has none. Neither may get ann's namespace.
+				eve.Client().Prints(t, nil, works, "True\n")
+				bob.Client().Prints(t, nil, works, "True\n")
+				ann.Client().Prints(t, &skerryv1.RunOptions{Concurrent: new(true)}, works, "False\n")
+			}
 		})
 	}
 }

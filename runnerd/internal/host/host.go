@@ -4,6 +4,7 @@ package host
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -30,6 +31,20 @@ type Runner struct {
 
 // Path returns an entry of the data directory.
 func (r Runner) Path(name string) string { return filepath.Join(r.DataDir, name) }
+
+// supervisorDirs lists the supervisors' directories of all executions and instances.
+func (r Runner) supervisorDirs() (dirs []string, _ error) {
+	for parent, below := range map[string]string{"executions": "", "instances": "run"} {
+		entries, err := os.ReadDir(r.Path(parent))
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			return nil, err
+		}
+		for _, e := range entries {
+			dirs = append(dirs, filepath.Join(r.Path(parent), e.Name(), below))
+		}
+	}
+	return dirs, nil
+}
 
 // Config says how the host makes sandboxes.
 type Config struct {
@@ -61,6 +76,11 @@ func (g *Group) Open(r Runner, c Config) (err error) {
 	if g.Sandboxes, err = c.OpenBackend(sandbox.Config{Shim: c.Shim, StateDir: state}); err != nil {
 		return err
 	}
+	dirs, err := r.supervisorDirs()
+	if err != nil {
+		return err
+	}
+	g.Sandboxes.AdoptFamilies(dirs)
 	g.Health = health.New(c.TryLaunch, r.Log)
 	g.Gateway, err = egress.New(c.Network, r.Log, r.Metrics)
 	return err

@@ -22,6 +22,16 @@ type Identity struct {
 	Host proc.ID `json:"host,omitzero"`
 	// Relays is set if the shim of an instance knows wire.AskRelay.
 	Relays bool `json:"relays,omitempty"`
+	// Family is set if the sandbox has started below the user namespace of a family.
+	Family Family `json:"family,omitzero"`
+}
+
+// Family is the user namespace that a daemon made for the sandboxes of one family.
+type Family struct {
+	// Key is the Spec.Family that came with the namespace.
+	Key string `json:"key"`
+	// Inode is the namespace's number. Linux cannot reuse it while the sandbox runs.
+	Inode uint64 `json:"inode"`
 }
 
 func ReadIdentity(dir string) (Identity, bool, error) {

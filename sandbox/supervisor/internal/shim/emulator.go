@@ -41,7 +41,7 @@ func aboveBubblewrap(t *fdTable, spec *wire.Spec) (rootLaunch, error) {
 	if spec.Join != "" {
 		return rootLaunch{}, errors.New("join: this runner cannot emulate a command in another's network; use an instance")
 	}
-	if family, err := os.Open(spec.UserNamespace); err == nil {
+	if family, err := t.openFamily(spec); err == nil {
 		defer family.Close()
 		own, err := namespaceBelow(family, ids)
 		if err != nil {

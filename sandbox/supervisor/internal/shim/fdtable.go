@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -17,6 +18,8 @@ type fdTable struct {
 	files  []*os.File
 	names  []string          // of the files that have one
 	values map[string]string // by placeholder
+	// family is set by openFamily.
+	family execdir.Family
 	// imageServer is the socket of a server whose image the host command must mount, or nil.
 	imageServer *os.File
 }

@@ -31,6 +31,7 @@ func (h *hostSandbox) start() (err error) {
 	if p.child, err = launchServed(h.dir, &p.spec, h.reaper.imageServer); err != nil {
 		return err
 	}
+	p.identity.Family = p.child.family
 	if p.spec.Root != nil {
 		p.identity.Host, _, _ = proc.Identify(p.child.pid) // it is not reaped yet
 	}

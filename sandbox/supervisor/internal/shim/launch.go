@@ -22,6 +22,7 @@ type launched struct {
 	err     int
 	image   *os.File // receives a prepared sandbox's command
 	late    int      // socket for its secret files, if it has secrets
+	family  execdir.Family
 }
 
 // launch starts the host command of the execution in dir, an absolute path. It must be called on a locked thread that
@@ -81,6 +82,11 @@ func launch(dir string, spec *wire.Spec, imageServer *os.File) (l launched, err 
 	}
 	if err != nil {
 		return l, fmt.Errorf("start %s: %w", argv[0], nameLimits(err))
+	}
+	l.family = table.family
+	if spec.Join != "" { // the sandbox is below the same family's namespace, and can outlive the one that it joins
+		joined, _, _ := execdir.ReadIdentity(spec.Join) // without it, no daemon adopts the namespace from this sandbox
+		l.family = joined.Family
 	}
 	return l, nil
 }

@@ -37,7 +37,7 @@ func prepareRoot(t *fdTable, spec *wire.Spec) (rootLaunch, error) {
 	}
 	if spec.UserNamespace != "" {
 		// The path is the daemon's descriptor. If the daemon has just died, the command starts without it.
-		if parent, err := os.Open(spec.UserNamespace); err == nil {
+		if parent, err := t.openFamily(spec); err == nil {
 			return launchBelow(t, spec, parent)
 		}
 	}

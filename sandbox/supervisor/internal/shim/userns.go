@@ -9,8 +9,22 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/linux/userns"
+	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
+
+// openFamily opens Spec.UserNamespace, and notes that the sandbox starts below it.
+func (t *fdTable) openFamily(spec *wire.Spec) (*os.File, error) {
+	namespace, err := os.Open(spec.UserNamespace)
+	if err != nil {
+		return nil, err
+	}
+	var st unix.Stat_t
+	if unix.Fstat(int(namespace.Fd()), &st) == nil {
+		t.family = execdir.Family{Key: spec.Family, Inode: st.Ino}
+	}
+	return namespace, nil
+}
 
 // launchBelow starts the host command in the user namespace parent, which it takes over. A
 // writable root gets a namespace with its own ids below that.

@@ -96,6 +96,8 @@ type Spec struct {
 	ScopeSockets bool `json:"scopeSockets,omitempty"`
 	// UserNamespace is the path of a user namespace of an ordinary user, below which the sandbox starts.
 	UserNamespace string `json:"userNamespace,omitempty"`
+	// Family identifies UserNamespace to a later daemon. The shim records it if the sandbox starts below that namespace.
+	Family string `json:"family,omitempty"`
 	// Nsenter is the path of nsenter(1), which an ordinary user needs for that and for Join.
 	Nsenter string `json:"nsenter,omitempty"`
 	// Input, if set, makes the execution interactive; Stdin is empty then.
