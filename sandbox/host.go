@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/linux/hostprobe"
+	"skerry.internal/internal/linux/nshold"
 	"skerry.internal/sandbox/cgroup"
-	"skerry.internal/sandbox/internal/nshold"
 	"skerry.internal/sandbox/internal/sysfs"
 	"skerry.internal/sandbox/seccomp"
 	"skerry.internal/sandbox/supervisor"
@@ -65,7 +65,7 @@ type Host struct {
 	sysStore   string // see sysfs.OpenStore
 	layout     cgroup.Layout
 	families   families
-	namespaces nshold.Holder
+	namespaces nshold.Client
 	backend    backend // nil where none works
 	// processesByRlimit: the kernel counts processes by user name space (since
 	// Linux 5.14), so that RLIMIT_NPROC holds for exactly one sandbox.
@@ -265,7 +265,7 @@ func (h *Host) holderFor(p Policy) (*supervisor.NamespaceHolder, error) {
 	if len(p.NamespaceOwned) == 0 {
 		return nil, nil
 	}
-	socket, err := h.namespaces.Socket(h.config.StateDir)
+	socket, err := h.namespaces.Socket(h.config.Shim, h.config.StateDir)
 	return &supervisor.NamespaceHolder{Socket: socket, Label: nshold.Label(p.tried, p.NamespaceOwned)}, err
 }
 

@@ -1,6 +1,6 @@
 // Command runnerd-shim supervises one execution ("supervise DIR", started by
 // runnerd) and is pid 1 inside the sandbox ("init FD -- PROGRAM ARGS..."). Its other
-// subcommands mount an image, register its emulator, isolate and enter it, access its files, and keep their owner in bind mounts. Under other names, it is an instance's sudo, su and skerry-lease.
+// subcommands mount an image, register its emulator, isolate and enter it, access its files, keep their owner in bind mounts, and hold ended sandboxes' mount namespaces. Under other names, it is an instance's sudo, su and skerry-lease.
 package main
 
 import (
@@ -15,6 +15,7 @@ import (
 	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/lease"
+	"skerry.internal/internal/linux/nshold"
 	"skerry.internal/internal/linux/sudo"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -51,6 +52,8 @@ func run(args []string) error {
 	case len(args) == 1 && args[0] == "hold": // keeps its namespaces until its input ends
 		_, err := io.Copy(io.Discard, os.Stdin)
 		return err
+	case len(args) == 2 && args[0] == nshold.Command:
+		return nshold.Main(args[1])
 	case len(args) == 1 && args[0] == bindowner.Command:
 		return bindowner.Serve()
 	case len(args) == 1 && args[0] == bindowner.ReturnCommand:

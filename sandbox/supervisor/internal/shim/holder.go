@@ -17,7 +17,7 @@ type holder struct {
 	label []byte
 }
 
-// dialHolder returns nil if there is none, as while the daemon restarts. It must be
+// dialHolder returns nil if there is none, as after the holder was killed. It must be
 // called before the stage covers any path.
 func dialHolder(h *wire.NamespaceHolder) *holder {
 	if h == nil {

@@ -8,14 +8,14 @@
 // A supervisor connects, sends its namespaces, and disconnects when the sandbox has ended. A lease's are released
 // when a later probe has had one of the devices, because opening a device makes the driver forget its last
 // owner. An idle device keeps the namespaces of its last few probes.
+//
+// The holder is a process of its own, because the driver's records outlast a restart of the daemon.
+// The daemon starts it and stays connected (client.go), and the next daemon finds it by its socket.
 package nshold
 
 import (
 	"errors"
-	"fmt"
-	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -25,7 +25,6 @@ import (
 )
 
 const (
-	socketName = "namespaces.sock"
 	// unprobed is how long a namespace, and with it a lease's mounts, waits for a probe that may never come.
 	unprobed = time.Minute
 	// keptProbes allows for probes that open no device, such as a query whose tool is missing.
@@ -44,18 +43,15 @@ func Label(probe bool, devices []string) string {
 	return kind + " " + strings.Join(devices, " ")
 }
 
-// Holder holds namespaces. The zero value is ready, and listens from the first call of Socket on.
-type Holder struct {
-	serving sync.WaitGroup
-
+// holder holds namespaces. The zero value is ready.
+type holder struct {
 	mu        sync.Mutex
-	listener  *net.UnixListener
-	closed    bool
 	sandboxes []*sandbox
 }
 
+// sandbox is one connection. That of a daemon has no namespaces.
 type sandbox struct {
-	conn       *net.UnixConn
+	conn       *os.File
 	devices    []string
 	probe      bool
 	namespaces []int
@@ -66,72 +62,39 @@ type sandbox struct {
 	replaced int
 }
 
-// Socket returns the path in dir to which supervisors connect.
-func (h *Holder) Socket(dir string) (string, error) {
+// admit follows a new connection, which must be non-blocking, until its end.
+func (h *holder) admit(conn int) {
+	s := &sandbox{conn: os.NewFile(uintptr(conn), "supervisor")}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	path := filepath.Join(dir, socketName)
-	if h.listener != nil || h.closed {
-		return path, nil
-	}
-	listener, err := listen(dir)
-	if err != nil {
-		return "", fmt.Errorf("listen on %s: %w", path, err)
-	}
-	h.listener = listener
-	h.serving.Go(h.accept)
-	return path, nil
+	h.sandboxes = append(h.sandboxes, s)
+	go h.follow(s)
 }
 
-// listen goes through a descriptor, because a socket's path may have only 108 bytes.
-func listen(dir string) (*net.UnixListener, error) {
-	parent, err := os.Open(dir)
-	if err != nil {
-		return nil, err
-	}
-	defer parent.Close()
-	short := fmt.Sprintf("/proc/self/fd/%d/%s", parent.Fd(), socketName)
-	if err := os.Remove(short); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, err
-	}
-	listener, err := net.ListenUnix("unixpacket", &net.UnixAddr{Name: short})
-	if err != nil {
-		return nil, err
-	}
-	listener.SetUnlinkOnClose(false)
-	if err := os.Chmod(short, 0o600); err != nil {
-		return nil, errors.Join(err, listener.Close())
-	}
-	return listener, nil
+// needed reports whether a daemon or a supervisor is connected, or was within the time unprobed.
+func (h *holder) needed() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.ContainsFunc(h.sandboxes, func(s *sandbox) bool { return !s.staysIdle() })
 }
 
-func (h *Holder) accept() {
-	for {
-		conn, err := h.listener.AcceptUnix()
-		if errors.Is(err, net.ErrClosed) {
-			return
-		}
-		if err != nil { // out of descriptors; a waiting message holds its namespace too
-			time.Sleep(100 * time.Millisecond)
-			continue
-		}
-		s := &sandbox{conn: conn}
-		h.mu.Lock()
-		if h.closed {
-			_ = conn.Close()
-		}
-		h.sandboxes = append(h.sandboxes, s)
-		h.mu.Unlock()
-		h.serving.Go(func() { h.follow(s) })
-	}
-}
+// staysIdle reports whether the sandbox is an ended probe, which only later probes release.
+func (s *sandbox) staysIdle() bool { return s.ended && s.probe && len(s.devices) > 0 }
 
-func (h *Holder) follow(s *sandbox) {
+func (h *holder) follow(s *sandbox) {
 	defer h.end(s)
+	raw, err := s.conn.SyscallConn()
+	if err != nil {
+		return
+	}
 	label, control := make([]byte, maxLabel), make([]byte, unix.CmsgSpace(4))
 	for {
-		n, controlLen, _, _, err := s.conn.ReadMsgUnix(label, control)
-		if err != nil || n == 0 {
+		var n, controlLen int
+		waitErr := raw.Read(func(fd uintptr) bool {
+			n, controlLen, _, _, err = unix.Recvmsg(int(fd), label, control, unix.MSG_CMSG_CLOEXEC)
+			return !errors.Is(err, unix.EAGAIN)
+		})
+		if waitErr != nil || err != nil || n == 0 {
 			return
 		}
 		messages, _ := unix.ParseSocketControlMessage(control[:controlLen]) // without one, there is nothing to hold
@@ -142,7 +105,7 @@ func (h *Holder) follow(s *sandbox) {
 	}
 }
 
-func (h *Holder) add(s *sandbox, label string, namespaces []int) {
+func (h *holder) add(s *sandbox, label string, namespaces []int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	kind, devices, _ := strings.Cut(label, " ")
@@ -157,11 +120,12 @@ func (h *Holder) add(s *sandbox, label string, namespaces []int) {
 	}
 }
 
-func (h *Holder) end(s *sandbox) {
+func (h *holder) end(s *sandbox) {
 	_ = s.conn.Close()
 	h.mu.Lock()
-	replaced, staysIdle := s.replaces, s.probe && len(s.devices) > 0
+	replaced := s.replaces
 	s.ended, s.replaces = true, nil
+	staysIdle := s.staysIdle()
 	h.mu.Unlock()
 	h.release(replaced...)
 	if !staysIdle {
@@ -170,7 +134,7 @@ func (h *Holder) end(s *sandbox) {
 }
 
 // release closes without mu, because the last descriptor of a namespace unmounts its file systems.
-func (h *Holder) release(old ...*sandbox) {
+func (h *holder) release(old ...*sandbox) {
 	var namespaces []int
 	h.mu.Lock()
 	for _, s := range old {
@@ -181,22 +145,4 @@ func (h *Holder) release(old ...*sandbox) {
 	for _, fd := range namespaces {
 		_ = unix.Close(fd)
 	}
-}
-
-// Close releases all namespaces.
-func (h *Holder) Close() {
-	h.mu.Lock()
-	h.closed = true
-	if h.listener != nil {
-		_ = h.listener.Close()
-	}
-	for _, s := range h.sandboxes {
-		_ = s.conn.Close()
-	}
-	h.mu.Unlock()
-	h.serving.Wait()
-	h.mu.Lock()
-	all := slices.Clone(h.sandboxes)
-	h.mu.Unlock()
-	h.release(all...)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -14,7 +15,7 @@ import (
 // supervisor sends a pipe's write end in place of a namespace. The read end shows whether that is held.
 type supervisor struct {
 	t    *testing.T
-	h    *Holder
+	h    *holder
 	conn *net.UnixConn
 	pipe [2]int
 }
@@ -48,12 +49,20 @@ func (s supervisor) held() error {
 }
 
 func TestNamespacesAreHeldUntilALaterProbe(t *testing.T) {
-	h := &Holder{}
-	defer h.Close()
-	path, err := h.Socket(t.TempDir())
+	h := &holder{}
+	path := filepath.Join(t.TempDir(), socketName)
+	listener, err := listen(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer listener.Close()
+	daemon, err := dial(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer daemon.Close()
+	served := make(chan error)
+	go func() { served <- h.serve(int(listener.Fd()), path) }()
 	start := func(probe bool, devices ...string) supervisor {
 		s := supervisor{t: t, h: h}
 		s.conn, err = net.DialUnix("unixpacket", nil, &net.UnixAddr{Name: path})
@@ -87,8 +96,26 @@ func TestNamespacesAreHeldUntilALaterProbe(t *testing.T) {
 	if other.held() == nil || refused.held() == nil || last.held() == nil {
 		t.Error("the last probe of a device was released")
 	}
-	h.Close()
-	if err := errors.Join(other.held(), last.held()); err != nil {
+	if err := errors.Join(os.Remove(path), <-served); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestOnlyIdleProbesDoNotKeepTheHolderRunning(t *testing.T) {
+	idle := &sandbox{probe: true, devices: []string{"a"}, ended: true}
+	for name, test := range map[string]struct {
+		other *sandbox
+		want  bool
+	}{
+		"another idle probe":          {idle, false},
+		"a daemon":                    {&sandbox{}, true},
+		"a daemon that has just left": {&sandbox{ended: true}, true},
+		"a running probe":             {&sandbox{probe: true, devices: []string{"a"}}, true},
+		"a lease that awaits a probe": {&sandbox{devices: []string{"a"}, ended: true}, true},
+	} {
+		h := &holder{sandboxes: []*sandbox{idle, test.other}}
+		if got := h.needed(); got != test.want {
+			t.Errorf("with %s, needed is %v", name, got)
+		}
 	}
 }
