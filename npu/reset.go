@@ -89,6 +89,7 @@ func (k *Keeper) planResets(driver string) {
 	if k.cfg.Health.Reset == nil {
 		return
 	}
+	k.finishAbandonedResets(driver)
 	awaited := map[*chip]bool{}
 	for _, c := range k.chips {
 		if !k.needsReset(c) {
@@ -118,6 +119,27 @@ func (k *Keeper) planResets(driver string) {
 	}
 }
 
+// finishAbandonedResets retests the quarantined chips whose reset an earlier daemon began, when its
+// command can no longer be running. A chip that works again needs no further reset. mu is held.
+func (k *Keeper) finishAbandonedResets(driver string) {
+	for _, c := range k.chips {
+		if c.driver != driver || c.ResetUntil.IsZero() || c.resetting() || c.drained {
+			continue
+		}
+		if c.Quarantine == nil { // it is Suspect, and so is tested before its next lease
+			c.ResetUntil = time.Time{}
+			continue
+		}
+		c.reset.running = true
+		k.spawn(func() {
+			k.retest([]*chip{c})
+			if k.ctx.Err() == nil {
+				k.endReset([]*chip{c})
+			}
+		})
+	}
+}
+
 func (k *Keeper) runReset(c *chip, group []*chip) {
 	device, err := k.beginReset(c, group)
 	if err == nil {
@@ -138,6 +160,12 @@ func (k *Keeper) runReset(c *chip, group []*chip) {
 	} else {
 		c.reset.postponed = 0
 	}
+	k.mu.Unlock()
+	k.endReset(group)
+}
+
+func (k *Keeper) endReset(group []*chip) {
+	k.mu.Lock()
 	for _, member := range group { // the next scan releases them
 		member.reset.running, member.ResetUntil, member.passed = false, time.Time{}, time.Time{}
 		member.since, member.tries, member.reset.awaited = time.Now(), 0, true

@@ -64,6 +64,21 @@ func TestResetGivesUpAcrossRestarts(t *testing.T) {
 	})
 }
 
+func TestAResetThatOutlivesItsDaemonIsNotRepeated(t *testing.T) {
+	var n atomic.Int32
+	onSite(t, countResets(&n, 1), func(s *site) {
+		s.lease("x", "t0")
+		s.wedge(ReasonUnusable, "t0")
+		s.end("x", Failed, wedged)
+		s.after(30*time.Second, "qrff")
+		s.restart()
+		s.set(func() { clear(s.deep) }) // the command has fixed the chip
+		s.after(ResetTimeout/2, "qrff")
+		s.after(time.Hour, "ffff")
+		s.wantResets(&n, 1)
+	})
+}
+
 func TestResetOfALastingAlarm(t *testing.T) {
 	var n atomic.Int32
 	onSite(t, countResets(&n, 1), func(s *site) {

@@ -42,7 +42,8 @@ func newAscendRunner(t *testing.T, kind nputest.ServerType, scan, keys string) a
 	}
 	r.server = nputest.NewAscend(t, kind, physical...)
 	reset := strings.Replace(manualsReset, "npu-smi", r.server.Root+"/npu-smi", 1)
-	keys = fmt.Sprintf("npu: {%s scan_every: 300ms, health: {reset_wait: 0s, reset_command: '%s'}, ", keys, reset)
+	// After a restart in the middle of a reset, the chips are unavailable for reset_timeout and another minute.
+	keys = fmt.Sprintf("npu: {%s scan_every: 300ms, health: {reset_wait: 0s, reset_timeout: 30s, reset_command: '%s'}, ", keys, reset)
 	config := strings.NewReplacer("npu: {", keys, "scan: host", "scan: "+scan).Replace(ascendConfig(r.server))
 	r.Site = dockertest.Config{Runner: config}.Start(t)
 	r.d = r.Machines.D
