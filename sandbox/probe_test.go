@@ -210,7 +210,7 @@ func TestInterruptedProbeSandbox(t *testing.T) {
 func TestInterruptedFamilyProbe(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
-	if f, err := newFamily(t.Context()); f.namespace != nil || err != nil {
+	if f, err := new(families).open(t.Context(), "ann"); f.namespace != nil || err != nil {
 		t.Errorf("without nsenter: %+v, %v", f, err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "nsenter"), []byte("#!/bin/sh\nkill -KILL $$\n"), 0o755); err != nil {
@@ -218,7 +218,7 @@ func TestInterruptedFamilyProbe(t *testing.T) {
 	}
 	expired, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
-	if f, err := newFamily(expired); !hostprobe.Inconclusive(err) {
+	if f, err := new(families).open(expired, "ann"); !hostprobe.Inconclusive(err) {
 		t.Errorf("after a timeout: %+v, %v", f, err)
 	}
 }
