@@ -55,6 +55,10 @@ func (s *Service) start(r *http.Request, req *skerryv1.StartInstanceRequest) (*s
 			s.dropDoubtful(ctx, req.IdempotencyKey)
 		}
 	}
+	// Another runner's pull fails the call itself. The client gets the same fault as after the runner's own.
+	if err != nil && fault != nil && fault.Cause == ending.ImageUnavailable {
+		return nil, fault
+	}
 	if err != nil {
 		return nil, err
 	}
