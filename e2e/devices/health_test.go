@@ -271,6 +271,7 @@ func TestResetCommandFixesAChip(t *testing.T) {
 	})
 }
 
+//skerry:test exempt=restarted: it hides a chip's fault by preventing scans, but each start of the daemon scans
 func TestI12ChipFaultMarksInstancesAndGangs(t *testing.T) {
 	t.Parallel()
 	state := t.TempDir()

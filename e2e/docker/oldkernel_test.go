@@ -53,7 +53,7 @@ END
 	"read-only": {`docker run --rm -v $PWD:/w:ro debian sh -ec "touch /f; chown $UID /f; setpriv --reuid $UID sh -c 'id -u; stat -c %u /f'" | sed s/$UID/me/`, "me\nme\n"},
 }
 
-//skerry:test needs=debian,acl,old-bwrap
+//skerry:test needs=debian,acl,old-bwrap exempt=restarted: it mounts in the namespace of one process of the daemon
 func TestBindsOnOldKernels(t *testing.T) {
 	t.Parallel()
 	tooltest.Require(t, "acl", "old-bwrap") // a new bubblewrap needs openat2

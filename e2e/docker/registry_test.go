@@ -33,6 +33,7 @@ func TestRegistryOutageIsNoMissingImage(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=cold: it inspects how its own runner pulls from a failing registry
 func TestStartWaitsForItsRegistryAndRegainsItsImage(t *testing.T) {
 	t.Parallel()
 	l, m, registry := listenWithRegistry(t)

@@ -7,6 +7,7 @@ import (
 	"testing"
 )
 
+//skerry:test exempt=restarted: it calls the API during a build of the E2B listener, which skerry dev would restart too
 func TestE2BBuildHasANativeRecord(t *testing.T) {
 	t.Parallel()
 	a := newTemplateSite(t)

@@ -100,7 +100,6 @@ func newTemplateSite(t *testing.T) devtest.E2BAPI {
 	return a
 }
 
-//skerry:test exempt=restarted: its builder is the E2B listener, which is part of skerry dev and would restart too
 func TestE2BTemplateSteps(t *testing.T) {
 	t.Parallel()
 	a := newTemplateSite(t)
@@ -187,7 +186,6 @@ func TestE2BTemplateFailures(t *testing.T) {
 	}
 }
 
-//skerry:test exempt=restarted: its builder is the E2B listener, which is part of skerry dev and would restart too
 func TestE2BSixteenBuildsOfOneTemplate(t *testing.T) {
 	t.Parallel()
 	a := newTemplateSite(t)

@@ -84,6 +84,7 @@ func TestI12ALostRunnerMarksOnlyItsLiveInstances(t *testing.T) {
 }
 
 //skerry:test exempt=restarted: it times a wait with its own clock, which also counts a restart
+//skerry:test exempt=cold: it inspects the time that its runner takes to unpack a whole image
 func TestAStartsTimeIsDivided(t *testing.T) {
 	t.Parallel()
 	registry := imagetest.StartRegistry(t, false)

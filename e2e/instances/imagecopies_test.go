@@ -22,6 +22,7 @@ func imageOwner(a *devtest.Apart, name string) devtest.ImageOwner {
 	return devtest.ImageOwner{Client: c, T: a.T, Images: rpc.NewImageServiceClient(h, a.Ready.Endpoint), Instances: rpc.NewInstanceServiceClient(h, a.Ready.Endpoint)}
 }
 
+//skerry:test exempt=cold: it inspects which runners have each image
 func TestImagesAndForksTravelBetweenRunners(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "a", "b")
@@ -59,6 +60,7 @@ func TestImagesAndForksTravelBetweenRunners(t *testing.T) {
 	ann.Want(&skerryv1.RunOptions{Instance: source}, "cat /version", "1")
 }
 
+//skerry:test exempt=cold: it inspects which runners have each image
 func TestPilotGetsAnImageThroughTheStorageRunner(t *testing.T) {
 	t.Parallel()
 	registry, s := imagetest.StartRegistry(t, true), devtest.NewPoolSite(t, devtest.CPUPool())

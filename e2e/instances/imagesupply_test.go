@@ -49,6 +49,7 @@ func (c *countingRegistry) count(name string) int {
 }
 
 //skerry:test exempt=restarted: it counts the requests of pulls that run between its calls
+//skerry:test exempt=cold: it inspects which runners pull which layers
 func TestAClusterDownloadsEachLayerOnce(t *testing.T) {
 	t.Parallel()
 	registry, base := imagetest.StartRegistry(t, false), imagetest.Bash(t)

@@ -232,6 +232,7 @@ func TestI7InstanceNetworkAndTenancy(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=cold: it inspects the result of a pull by its own runner
 func TestCommandInAStoredImage(t *testing.T) {
 	t.Parallel()
 	registry := imagetest.StartRegistry(t, false)

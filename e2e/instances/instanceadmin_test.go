@@ -158,6 +158,7 @@ func TestI10DeletionsFreeAFullDiskImmediately(t *testing.T) {
 	bob.Client().Prints(t, nil, "echo again", "again\n") // it needs the layer's space, and both parts of the image's
 }
 
+//skerry:test exempt=cold: it damages the copy of an image in its own runner's store
 func TestAnImageThatIsDamagedAtTheStartIsRepaired(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewScrubbed(t, "", devtest.QuickScrub, "one", "two")

@@ -16,6 +16,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
+//skerry:test exempt=cold: it inspects the space that images take on its own runner
 func TestI10TheOwnerOfALayerIsRefused(t *testing.T) {
 	t.Parallel()
 	mib := suitetest.Size(100, 810)
@@ -69,6 +70,7 @@ func TestI10AStorageQuotaCountsLayers(t *testing.T) {
 	x.Prints("echo immediately", "immediately\n")
 }
 
+//skerry:test exempt=cold: it limits the inodes of the runner that it expects to store the image
 func TestI10AnImageWithTooManyFilesNamesTheInodes(t *testing.T) {
 	t.Parallel()
 	m := devtest.NewDevOnTmpfs(t, "1g,nr_inodes=6000").MachinesOf(t, "ann")

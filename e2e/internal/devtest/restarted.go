@@ -40,8 +40,7 @@ func newRestarts(t testing.TB, c cluster, g *gate.Gate, random *rand.Rand) *rest
 func (*restarts) runnerEnv() []string { return nil }
 
 func (r *restarts) beforeCall(call *http.Request) error {
-	// The console keeps no token on disk, so its sign-in and the following pages are one conversation.
-	if r.changes >= r.next && !strings.HasPrefix(call.URL.Path, "/ui") {
+	if r.changes >= r.next && !continuesACall(call) {
 		if err := r.tryRestart(call); err != nil {
 			return err
 		}
@@ -71,6 +70,13 @@ func (r *restarts) evidence() string {
 		return ""
 	}
 	return fmt.Sprintf("%d restarts in %d changes", r.done, r.changes)
+}
+
+// continuesACall reports whether a request belongs to an earlier one, so that the moment before it is not between two calls.
+// A page of the console belongs to its sign-in, because the console keeps no token on disk. The status of an E2B template
+// belongs to its build, which runs in the listener, and skerry dev cannot restart its daemons without its listener.
+func continuesACall(call *http.Request) bool {
+	return strings.HasPrefix(call.URL.Path, "/ui") || strings.Contains(call.URL.Path, "/templates")
 }
 
 // changesState goes by an RPC's declared effect, and otherwise by the HTTP method.
