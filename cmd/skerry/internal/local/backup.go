@@ -26,6 +26,10 @@ import (
 // bundleDepth is the depth of the deepest workspace, plus the levels that its bundle adds.
 const bundleDepth = 4096 + 3
 
+// maxLostOffers is how often an item is asked for again if its runner lacks what it has offered.
+// An offer does not outlast the runner's daemon.
+const maxLostOffers = 3
+
 // Backup implements cli.Host. The earlier backup stays whole until the new one is.
 func (Host) Backup(ctx context.Context, o cli.BackupOptions) (report cli.BackupReport, err error) {
 	if err := claimBackupDir(o.Dir); err != nil {
@@ -81,7 +85,7 @@ func (d *backupDir) save(ctx context.Context, item **backupv1.Item) (copied bool
 	if !d.store.Sound() { // a pull without a base checks every object, and fetches the damaged ones
 		have = &backupv1.Item{Kind: have.GetKind(), Id: have.GetId(), Agent: have.GetAgent()}
 	}
-	for {
+	for lostOffers := 0; ; {
 		offer, err := d.api.OfferItem(ctx, connect.NewRequest(&backupv1.OfferItemRequest{Item: have}))
 		if err != nil {
 			return false, bytes, err
@@ -92,7 +96,12 @@ func (d *backupDir) save(ctx context.Context, item **backupv1.Item) (copied bool
 			bytes += pulled
 			if peer.ReasonOf(err) == peer.GrantExpired && pulled > 0 {
 				continue
-			} else if err != nil {
+			}
+			if peer.ReasonOf(err) == peer.NotFound && lostOffers < maxLostOffers {
+				lostOffers++
+				continue
+			}
+			if err != nil {
 				return false, bytes, err
 			}
 		}
