@@ -25,7 +25,7 @@ func events(v devtest.Visitor, execution string) *bufio.Scanner {
 	return bufio.NewScanner(res.Body)
 }
 
-//skerry:test quick
+//skerry:test quick exempt=cold,restarted: it compares its endpoint with the address in the daemon's log
 func TestConsoleAccess(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -125,6 +126,13 @@ func (g *gatedApart) runnerLogs() string {
 		logs.WriteString(runner.Log.String())
 	}
 	return logs.String()
+}
+
+func (g *gatedApart) runnerDirs() (dirs []string) {
+	for name := range g.runners {
+		dirs = append(dirs, filepath.Join(g.a.Dir, name))
+	}
+	return dirs
 }
 
 // restart restarts the coordinator, or one of the connected runners.

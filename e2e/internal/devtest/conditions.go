@@ -29,6 +29,8 @@ type cluster interface {
 	api() directAPI
 	// runnerLogs returns what the runners have logged.
 	runnerLogs() string
+	// runnerDirs returns the runners' data directories.
+	runnerDirs() []string
 	// restart restarts some of the daemons, and waits until they are ready. It returns their
 	// names, or none if the test has stopped a daemon itself.
 	restart(random *rand.Rand) ([]string, error)

@@ -141,6 +141,8 @@ func (g *gatedDev) api() directAPI {
 
 func (g *gatedDev) runnerLogs() string { return g.d.Log.String() }
 
+func (g *gatedDev) runnerDirs() []string { return []string{filepath.Join(g.d.Dir, "data", "runner")} }
+
 func (g *gatedDev) restart(random *rand.Rand) ([]string, error) {
 	if !running(g.d.Cmd) {
 		return nil, nil

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"os/exec"
 	"path"
+	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,6 +18,7 @@ import (
 
 	"skerry.internal/e2e/internal/gate"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // restarts is the condition restarted: the daemons restart between two calls.
@@ -31,6 +34,8 @@ type restarts struct {
 	// changes counts the changing calls so far, and next is their number at the next point.
 	changes, next int
 	done          int
+	// inSession is set once a call has opened a session. There are no further points.
+	inSession bool
 }
 
 func newRestarts(t testing.TB, c cluster, g *gate.Gate, random *rand.Rand) *restarts {
@@ -40,11 +45,13 @@ func newRestarts(t testing.TB, c cluster, g *gate.Gate, random *rand.Rand) *rest
 func (*restarts) runnerEnv() []string { return nil }
 
 func (r *restarts) beforeCall(call *http.Request) error {
-	if r.changes >= r.next && !continuesACall(call) {
+	cleansUp := r.t.Context().Err() != nil // what the daemon needs to start may be gone
+	if r.changes >= r.next && !r.inSession && !cleansUp && !followsABuild(call) {
 		if err := r.tryRestart(call); err != nil {
 			return err
 		}
 	}
+	r.inSession = r.inSession || opensASession(call)
 	if changesState(call) {
 		r.changes++
 	}
@@ -53,7 +60,7 @@ func (r *restarts) beforeCall(call *http.Request) error {
 
 func (r *restarts) tryRestart(call *http.Request) error {
 	r.next = r.changes + 1
-	if !r.gate.Idle() {
+	if !r.gate.Idle() || slices.ContainsFunc(r.cluster.runnerDirs(), carriesConnections) {
 		return nil
 	}
 	restarted, err := r.cluster.restart(r.random)
@@ -72,12 +79,22 @@ func (r *restarts) evidence() string {
 	return fmt.Sprintf("%d restarts in %d changes", r.done, r.changes)
 }
 
-// continuesACall reports whether a request belongs to an earlier one, so that the moment before it is not between two calls.
-// A page of the console belongs to its sign-in, because the console keeps no token on disk. The status of an E2B template
-// belongs to its build, which runs in the listener, and skerry dev cannot restart its daemons without its listener.
-func continuesACall(call *http.Request) bool {
-	return strings.HasPrefix(call.URL.Path, "/ui") || strings.Contains(call.URL.Path, "/templates")
+// carriesConnections reports whether a sandbox of a runner has a network policy. The daemon relays its
+// connections, so they are calls in flight too, although they do not pass the gate.
+func carriesConnections(dataDir string) bool {
+	sandboxes, _ := filepath.Glob(filepath.Join(dataDir, "egress", "[^.]*")) // the pattern is valid
+	return len(sandboxes) > 0
 }
+
+// opensASession reports whether a call begins something that stays in flight between the client's calls:
+// a sign-in to the console, which keeps no token on disk, or a host port, whose connections the daemon relays.
+func opensASession(call *http.Request) bool {
+	return strings.HasPrefix(call.URL.Path, "/ui") || strings.HasPrefix(call.URL.Path, "/"+rpc.HostPortServiceName+"/")
+}
+
+// followsABuild reports whether a call may ask for the status of an E2B template. Its build runs in the
+// listener, and skerry dev cannot restart its daemons without that.
+func followsABuild(call *http.Request) bool { return strings.Contains(call.URL.Path, "/templates") }
 
 // changesState goes by an RPC's declared effect, and otherwise by the HTTP method.
 func changesState(call *http.Request) bool {

@@ -128,8 +128,22 @@ func newTransport(to Target) transport {
 
 // RoundTrip implements http.RoundTripper.
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if r.ProtoMajor == 2 {
-		return t.http2.RoundTrip(r)
+	if r.ProtoMajor != 2 {
+		return t.http1.RoundTrip(r)
 	}
-	return t.http1.RoundTrip(r)
+	if r.Body != nil {
+		r.Body = interruptible(r.Body)
+	}
+	return t.http2.RoundTrip(r)
+}
+
+// interruptible returns a body whose Close ends a Read that waits. Without that, a stream that the server
+// has ended stays open until its client sends again.
+func interruptible(body io.Reader) io.ReadCloser {
+	r, w := io.Pipe()
+	go func() {
+		_, err := io.Copy(w, body)
+		w.CloseWithError(err)
+	}()
+	return r
 }
