@@ -16,7 +16,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 )
 
-//skerry:test quick
+//skerry:test quick exempt=restarted: it collects the spans that the daemon's process buffers
 func TestOneTraceFromTheCallToTheCommit(t *testing.T) {
 	t.Parallel()
 	const traceID, callerID = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"

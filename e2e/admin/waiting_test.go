@@ -14,6 +14,8 @@ import (
 var overviewSeries = regexp.MustCompile(`(?m)^skerry_(\w+_waiting|\w+_spoiled_total|runner_execution(s|_faults)_total)\{.* [1-9]\d*$`)
 
 // e2e/pools checks the same metrics with the dashboard's queries.
+//
+//skerry:test exempt=restarted: it reads the counters of the daemon's process
 func TestMetricsOfWaitsAndFaults(t *testing.T) {
 	t.Parallel()
 	m := devtest.NewMachines(t, "slots: 4\ninstances: {max: 1}\nnpu: {drivers: [fake], fake: 1}\n")

@@ -75,6 +75,7 @@ func (s diskSite) repair() {
 	s.m.Adopt(s.start("a").Id).Prints("echo works", "works\n")
 }
 
+//skerry:test exempt=restarted: it destroys the disk that a runner needs to start and to connect
 func TestI12FailedDiskMarksItsWorkAndTakesNoMore(t *testing.T) {
 	t.Parallel()
 	for _, repairable := range []bool{true, false} {

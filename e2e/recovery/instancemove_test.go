@@ -41,8 +41,9 @@ func join(a *devtest.Apart, name, config string) {
 
 // lose kills a runner for the first time, and waits until the replicated state has it as down.
 func lose(a *devtest.Apart, name string) {
+	earlier := len(a.Head.Log.String())
 	a.Crash(name)
-	a.Eventually("its grace has passed", func() bool { return strings.Contains(a.Head.Log.String(), `"runner down" runner=`+name) })
+	a.Eventually("its grace has passed", func() bool { return strings.Contains(a.Head.Log.String()[earlier:], `"runner down" runner=`+name) })
 }
 
 // newLeader restarts the coordinator, which then knows only the replicated state.

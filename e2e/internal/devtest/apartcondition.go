@@ -164,7 +164,7 @@ func (g *gatedApart) restart(random *rand.Rand) ([]string, error) {
 func (g *gatedApart) restartCoordinator(connected []string, random *rand.Rand) ([]string, error) {
 	how, err := interrupt(g.a.Head.Cmd, random)
 	if err == nil {
-		err = g.a.Head.launch()
+		err = g.a.Head.relaunch()
 	}
 	if err == nil {
 		err = g.api().awaitLinks(g.a.T, true, connected...)
@@ -178,7 +178,7 @@ func (g *gatedApart) restartRunner(name string, random *rand.Rand) ([]string, er
 		err = g.api().awaitLinks(g.a.T, false, name)
 	}
 	if err == nil {
-		err = g.runners[name].launch()
+		err = g.runners[name].relaunch()
 	}
 	if err == nil {
 		err = g.api().awaitLinks(g.a.T, true, name)

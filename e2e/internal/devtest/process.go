@@ -75,17 +75,20 @@ func (p *Process) Start() {
 	p.T.Helper()
 	sandboxtest.RequireBwrap(p.T)
 	defer p.gated.holdGate()()
-	if err := p.launch(); err != nil {
+	argv := slices.Concat(p.Wrapper, []string{filepath.Join(BinDir, p.Name)}, p.Args)
+	p.Cmd = exec.Command(argv[0], argv[1:]...)
+	p.Cmd.Env = append(os.Environ(), p.env...)
+	p.Cmd.Stderr = &p.Log
+	if err := p.Cmd.Start(); err != nil {
 		p.T.Fatal(err)
 	}
 	p.gated.started(p)
 }
 
-func (p *Process) launch() error {
-	argv := slices.Concat(p.Wrapper, []string{filepath.Join(BinDir, p.Name)}, p.Args)
-	p.Cmd = exec.Command(argv[0], argv[1:]...)
-	p.Cmd.Env = append(os.Environ(), p.env...)
-	p.Cmd.Stderr = &p.Log
+// relaunch repeats the last start, which the test may have made itself.
+func (p *Process) relaunch() error {
+	last := p.Cmd
+	p.Cmd = &exec.Cmd{Path: last.Path, Args: last.Args, Env: last.Env, Dir: last.Dir, SysProcAttr: last.SysProcAttr, Stderr: last.Stderr}
 	return p.Cmd.Start()
 }
 
