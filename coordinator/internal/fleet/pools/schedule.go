@@ -147,6 +147,7 @@ func (s *poolRound) add(ctx context.Context, e *entry) {
 		if pilot := s.links.Get(e.pilot); pilot != nil {
 			s.jobs.start(ctx, e.GetId(), func() error { return s.queue.verify(ctx, e, pilot) })
 		}
+		s.charge(e.pilot, e.Held) // it may still run there, so nothing else gets its slot
 		l.blocked = true
 	case !e.finished:
 		s.charge(e.pilot, e.Held)
