@@ -102,6 +102,7 @@ func TestCheckOfARunner(t *testing.T) {
 	a.Refuses("0 passed, 0 failed, 11 not run", "check")
 }
 
+//skerry:test exempt=restarted: it plays the provisioner, but does not repeat its report for a new leader
 func TestCheckWithoutAPilotPassesNothing(t *testing.T) {
 	t.Parallel()
 	s := devtest.NewPoolSite(t, devtest.CPUPool())

@@ -17,6 +17,7 @@ func gained(t *testing.T, p *promtest.Server, selector string, want float64) {
 	p.Await(fmt.Sprintf("sum(increase(%s[1h])) >= bool %v", selector, want), 1)
 }
 
+//skerry:test exempt=restarted: it counts the resets of the daemons' counters
 func TestPrometheusDiscoversRunnersAndPilots(t *testing.T) {
 	t.Parallel()
 	s := devtest.NewPoolSite(t, devtest.CPUPool())

@@ -38,6 +38,7 @@ func leadLater(t *testing.T, a *devtest.Apart, ahead time.Duration) {
 	})
 }
 
+//skerry:test exempt=cold,restarted: it replaces the coordinator with one in its own process
 func TestForkOfARerunExpires(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one")

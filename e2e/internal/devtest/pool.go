@@ -17,6 +17,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -98,9 +99,11 @@ func (s *PoolSite) Pool(name string) *skerryv1.Pool {
 
 func (s *PoolSite) AwaitDemand(pool string, waiting, demand uint32) {
 	s.T.Helper()
-	s.Eventually(fmt.Sprintf("%d wait for %d pilots of %s", waiting, demand, pool), func() bool {
-		p := s.Pool(pool)
-		return p != nil && p.Waiting == waiting && p.Demand == demand
+	waittest.For(s.T, fmt.Sprintf("%d wait for %d pilots of %s", waiting, demand, pool), func() error {
+		if p := s.Pool(pool); p == nil || p.Waiting != waiting || p.Demand != demand {
+			return fmt.Errorf("the pool is %v", p)
+		}
+		return nil
 	})
 }
 
