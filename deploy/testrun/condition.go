@@ -111,22 +111,22 @@ const (
 	conditionCost = 2 * time.Second
 )
 
-// addConditions selects the tests that run again under each condition: the new and changed ones that
-// fit within a limit, and a share of the others.
-func (p *plan) addConditions(limit time.Duration, round int) {
-	changed := p.edits.tests(p.all)
+// addConditionShares selects this round's share of the end-to-end tests for each condition.
+func (p *plan) addConditionShares(round int) {
 	p.under = map[string][]*testCase{}
 	for _, name := range condition.All {
-		// One test of each condition always runs, so that every run can verify the effect.
-		p.addUnder(name, limit, testsOf(p.all, func(t *testCase) bool { return t.pkg.path == conditionTests }))
+		// These come first, so that every run can verify the condition's effect.
+		checks := testsOf(p.all, func(t *testCase) bool { return t.pkg.path == conditionTests })
+		p.addUnder(name, p.spent+conditionTime, slices.Concat(checks, rotation(testsOf(p.all, isEndToEnd), round)))
 	}
+}
+
+// addChangedUnderConditions selects the new and changed end-to-end tests for each condition, within a limit.
+func (p *plan) addChangedUnderConditions(limit time.Duration, changed map[string]bool) {
 	for _, t := range testsOf(p.all, func(t *testCase) bool { return isEndToEnd(t) && changed[t.id()] }) {
 		for _, name := range condition.All {
 			p.addUnder(name, limit, []*testCase{t})
 		}
-	}
-	for _, name := range condition.All {
-		p.addUnder(name, min(limit, p.spent+conditionTime), rotation(testsOf(p.all, isEndToEnd), round))
 	}
 }
 

@@ -101,15 +101,15 @@ func (p *plan) fillCI(round int) {
 	p.forCI, p.spent = true, alwaysTime
 	const mandatoryLimit = longestTime - relatedTime - rotationTime
 	changed := p.edits.tests(p.all)
+	p.addConditionShares(round)
 	p.add(becauseChanged, mandatoryLimit, testsOf(p.all, func(t *testCase) bool { return t.slow && changed[t.id()] }))
 	p.add(becausePackage, mandatoryLimit, testsOf(p.all, func(t *testCase) bool { return !t.slow && p.races(t) }))
 	// A package's tests with tools take too long to run for each change to it. They run if they execute the change.
 	p.add(becausePackage, mandatoryLimit, testsOf(p.all, func(t *testCase) bool { return t.slow && len(t.needs) == 0 && p.inChangedPackage(t) }))
 
-	p.addConditions(mandatoryLimit, round)
-
 	beforeSuites := p.spent
 	p.addSuites(mandatoryLimit)
+	p.addChangedUnderConditions(mandatoryLimit, changed)
 	limit := min(longestTime, max(typicalTime+p.spent-beforeSuites, p.spent+relatedTime+rotationTime))
 
 	// Nothing shows what an unrecorded test executes, so it counts as related to every change.

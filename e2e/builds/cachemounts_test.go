@@ -93,6 +93,7 @@ func TestAnotherBuildDoesNotEmptyACacheMountInUse(t *testing.T) {
 		"another build uses it", "0 ran-filler saw filled.\n")
 }
 
+//skerry:test exempt=restarted: its script kills a runner by a process ID from before the script
 func TestABuildFillsTheCacheMountOfADeadRunnerAgain(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one", "two")

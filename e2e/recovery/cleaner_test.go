@@ -26,6 +26,7 @@ func withData(t *testing.T) imagetest.Image {
 	return imagetest.Bash(t).With(t, imagetest.Text("data/answer", 0o644, strings.Repeat("42\n", 10_000)))
 }
 
+//skerry:test exempt=cold: it deletes an image's unpacked files on its own runner
 func TestI12CleanerIsNoticedAndRepaired(t *testing.T) {
 	t.Parallel()
 	const oldFiles, read = "find . -ignore_readdir_race ! -type d -mtime +30 ! -path '*/bin/*' ! -path '*/lib*' -delete", "head -1 /data/answer; stat -c %Y /data/answer; true"

@@ -76,6 +76,7 @@ func (s diskSite) repair() {
 }
 
 //skerry:test exempt=restarted: it destroys the disk that a runner needs to start and to connect
+//skerry:test exempt=cold: it pulls on a chosen runner
 func TestI12FailedDiskMarksItsWorkAndTakesNoMore(t *testing.T) {
 	t.Parallel()
 	for _, repairable := range []bool{true, false} {
@@ -150,6 +151,7 @@ func TestI3StartThatItsRunnerFailsRunsOnceElsewhere(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=cold: it pulls on a chosen runner
 func TestImageThatOnlyAFailedDiskHasIsPulledAgain(t *testing.T) {
 	t.Parallel()
 	s := newDiskSite(t)

@@ -11,6 +11,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test exempt=cold: it imitates the data of a release that could not load images on demand
 func TestI11ABackupWithoutAttributesIsRefused(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

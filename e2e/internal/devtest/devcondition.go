@@ -45,7 +45,8 @@ func (g *gatedDev) start() (err error) {
 	if err := g.supplyTools(); err != nil {
 		return err
 	}
-	if g.d.Ready, err = g.launch(); err != nil {
+	g.d.Ready, err = g.launch()
+	if err != nil {
 		return err
 	}
 	if err := g.lender.follow(g.flag("--runner-config")); err != nil {

@@ -71,7 +71,8 @@ func (l *lender) follow(file string) error {
 
 // yield gives the slow link to a storage runner of the test, and returns its address.
 func (l *lender) yield(coordinator string) (address string, err error) {
-	if l.link, err = slowlink.Start(l.t, coordinator, fromLender, toLender); err != nil {
+	l.link, err = slowlink.Start(l.t, coordinator, fromLender, toLender)
+	if err != nil {
 		return "", err
 	}
 	l.yielded = true
@@ -84,7 +85,8 @@ func (l *lender) ensure() (err error) {
 		return nil
 	}
 	api := l.cluster.api()
-	if l.link, err = slowlink.Start(l.t, api.address, fromLender, toLender); err != nil {
+	l.link, err = slowlink.Start(l.t, api.address, fromLender, toLender)
+	if err != nil {
 		return err
 	}
 	file, err := l.writeConfig(api)

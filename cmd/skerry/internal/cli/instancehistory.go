@@ -46,7 +46,8 @@ func instanceHistory(a *app) *cobra.Command {
 			req.Labels[ending.LabelRun] = run
 		}
 		list := c.History.ListInstanceHistory
-		if req.Limit == 0 && (req.OnlyFaults || req.OnlySuspected || run != "") {
+		listsAll := req.OnlyFaults || req.OnlySuspected || run != ""
+		if req.Limit == 0 && listsAll {
 			list = wholeHistory(c)
 		}
 		var found *skerryv1.ListInstanceHistoryResponse
@@ -80,7 +81,8 @@ func instanceHistory(a *app) *cobra.Command {
 			}
 			return a.page(historyRows(res.Records, req.Everybody), res.NextPageToken)
 		})
-		if err == nil && failOnFault && (found.Faults > 0 || found.SuspectedDeadlines > 0 || len(found.UnreachableRunners) > 0) {
+		mayBeSpoiled := found.GetFaults() > 0 || found.GetSuspectedDeadlines() > 0 || len(found.GetUnreachableRunners()) > 0
+		if err == nil && failOnFault && mayBeSpoiled {
 			return &exitError{code: exitClusterFault}
 		}
 		return err

@@ -26,10 +26,10 @@ func (d *Drainer) endMissedWork(ctx context.Context) (pending bool) {
 			continue
 		}
 		name, l := r.GetName(), d.Links.Get(r.GetName())
-		switch {
-		case l == nil:
+		switch l {
+		case nil:
 			pending = pending || r.GetState() == skerryv1.RunnerUp
-		case l == d.checked[name]:
+		case d.checked[name]:
 			checked[name] = l
 		default:
 			if err := d.endWork(ctx, l); err != nil {
