@@ -56,6 +56,7 @@ func newLeader(a *devtest.Apart, runners ...string) {
 	}
 }
 
+//skerry:test exempt=cold: it inspects which runners have each image
 func TestI11DrainMovesInstancesAndNamedImages(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "runner_grace: 1s\n", "one")
@@ -131,6 +132,7 @@ func TestI11AnInstanceMovesOnlyWhereItWorks(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=cold: its token allows only the runners that it has started
 func TestI11AnInstanceWithOneIDMovesWithinItsTokensScope(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApartWith(t, "", "images: {ids: single}\n", "one", "other")

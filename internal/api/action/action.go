@@ -19,6 +19,9 @@ var (
 	ListRevisions    = problem.Action{Name: "list_revisions", Text: "skerry env history"}
 	ListImages       = problem.Action{Name: "list_images", Text: "skerry image list"}
 	DeleteImage      = problem.Action{Name: "delete_image", Text: "skerry image delete"}
+	PruneImages      = problem.Action{Name: "prune_images", Text: "skerry image prune"}
+	CancelTimer      = problem.Action{Name: "cancel_timer", Text: "skerry timer cancel"}
+	ReadInbox        = problem.Action{Name: "read_inbox", Text: "skerry inbox"}
 	ListInstances    = problem.Action{Name: "list_instances", Text: "skerry instance list"}
 	WaitForInstance  = problem.Action{Name: "wait_for_instance", Text: "GetInstance"}
 	GetExecution     = problem.Action{Name: "get_execution", Text: "GetExecution"}

@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -127,6 +128,6 @@ func (w *Quota) settle(known *weight, reserved, used int) {
 }
 
 func errFamilyFull() error {
-	return problem.Limit("", "64 MiB of image names, timers, inbox entries, transfers, artifact records and tokens per top-level agent and its descendants",
-		"delete image names (skerry image delete), cancel timers (skerry timer cancel) or read the inboxes (skerry inbox), then retry in a few seconds")
+	return problem.Limit("", "64 MiB of image names, timers, inbox entries, transfers, artifact records and tokens per top-level agent and its descendants", "").
+		Suggest("delete image names (%s), cancel timers (%s) or read the inboxes (%s), then retry in a few seconds", action.DeleteImage, action.CancelTimer, action.ReadInbox)
 }

@@ -76,8 +76,8 @@ func (n *Namer) admitCacheName(ctx context.Context, name string) error {
 	if index.cacheNameBytes(family)+nameBytes(caller.Subject, name) <= n.Quota.Most {
 		return nil
 	}
-	return problem.Limit("name", units.FormatSize(uint64(n.Quota.Most))+" of names of cached build steps per top-level agent and its descendants",
-		"delete the cached steps with skerry image prune")
+	return problem.Limit("name", units.FormatSize(uint64(n.Quota.Most))+" of names of cached build steps per top-level agent and its descendants", "").
+		Suggest("delete the cached steps with %s", action.PruneImages)
 }
 
 // cacheNameBytes adds up the cache names of some agents on the connected runners.
