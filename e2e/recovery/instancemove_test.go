@@ -178,6 +178,7 @@ func TestI11LostInstancesAndImagesAreNamed(t *testing.T) {
 	wantInbox(a, ann.Token, "one was removed. It had the only copy of your "+loss)
 }
 
+//skerry:test exempt=cold: it inspects which runners have each image
 func TestI11NamedImagesAreReplicated(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "runner_grace: 1s\nreplication: {policy: on_commit}\n", "one", "two")
