@@ -44,7 +44,7 @@ func TestDockerClientsHoldAndAwaitChips(t *testing.T) {
 	t.Parallel()
 	s := cannSite(t)
 	s.Expect(`until_ok() { for _ in {1..600}; do "$@" && return; sleep 0.1; done; false; }
-		queued() { [ "$(skerry instance list --json | grep -c 'waiting for devices')" = $1 ]; }
+		queued() { [ "$(skerry status --json | grep -c '"waitingFor".*devices')" = $1 ]; }
 		c=$(docker run -d --gpus 2 cann sleep infinity)
 		docker exec -u app $c npu-smi info | grep -c OK
 		docker exec $c sh -c '(until [ -e /go ]; do sleep 0.1; done; npu-smi info >/dev/shm/later) >/dev/null 2>&1 &'

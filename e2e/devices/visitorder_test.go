@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/e2e/internal/dockertest"
 	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -49,6 +51,20 @@ func TestAStartTakesTheFirstFreeChip(t *testing.T) {
 			m.Adopt(all[0].Id).Halt()
 		})
 	}
+}
+
+//skerry:test needs=docker
+func TestDockerClientsCopyFilesWhileAllChipsAreBusy(t *testing.T) {
+	s := newSite(t, "", chips(1, ""), chips(1, ""))
+	free1, free2 := s.hold("r1", 1), s.hold("r2", 1)
+	m := s.MachinesOf(t, "ann")
+	m.Load("box", imagetest.Bash(t))
+	l := dockertest.Listen(t, []string{"SKERRY_ENDPOINT=" + s.Ready.Endpoint, "SKERRY_TOKEN=" + m.Token})
+	l.Expect(`echo input >in; docker create --name job --gpus 1 box cat /in >/dev/null
+		docker cp -q in job:/; docker cp -q job:/in back; cat back`, "input\n")
+	free1()
+	free2()
+	l.Expect(`docker start -a job`, "input\n")
 }
 
 func TestWorkThatEndsBeforeAGangCanBeginStillRuns(t *testing.T) {

@@ -11,6 +11,18 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+// chipsToBegin returns how many chips the runner leases as soon as it has accepted a start.
+func chipsToBegin(req *skerryv1.StartInstanceRequest) uint32 {
+	switch spec := req.GetSpec(); {
+	case req.GetFilesOnly():
+		return 0
+	case req.GetHoldMain():
+		return spec.GetNpu()
+	default:
+		return max(spec.GetNpu(), spec.GetMain().GetNpu())
+	}
+}
+
 // takeChips returns an error if the start must wait in the leader's queue for a runner's chips.
 // Otherwise the caller passes done whether the runner has taken the start.
 func (s *Scheduler) takeChips(q *search, l *links.Link) (done func(started bool), _ error) {

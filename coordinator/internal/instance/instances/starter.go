@@ -124,10 +124,7 @@ func (s *Starter) startQueued(ctx context.Context, req *skerryv1.StartInstanceRe
 		known = nil
 		return err
 	}
-	q.leased = req.GetSpec().GetNpu()
-	if !req.GetHoldMain() && !req.GetFilesOnly() {
-		q.leased = max(q.leased, req.GetSpec().GetMain().GetNpu())
-	}
+	q.leased = chipsToBegin(req)
 	err = s.Scheduler.Turns.Do(ctx, startOf(ctx, req), queueUntil, attempt)
 	if waitreason.Of(err) == waitreason.Devices && !patient && ctx.Err() == nil {
 		q.leased = 0 // it waits on a runner instead
