@@ -198,6 +198,10 @@ func (b *Builder) scratch(ctx context.Context, runner, arch string) (_ *skerryv1
 
 func (b *Builder) tag(ctx context.Context, req *skerryv1.TagImageRequest) (*skerryv1.Image, error) {
 	res, err := call(ctx, b, b.images().TagImage, req)
+	if b.Patient && connect.CodeOf(err) == connect.CodeNotFound {
+		b.awaitImage(ctx, req.Image)
+		res, err = call(ctx, b, b.images().TagImage, req)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -97,14 +97,18 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 		return err
 	}
 	b.noteEmulation(running)
-	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}, cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone), b.Report, in.Runner})
+	return use(machine{b.filesOf(in.Id), cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone), b.Report, in.Runner})
 }
 
-// deleteInstance also works after ctx has ended.
+// deleteInstance also works after ctx has ended, but then makes only one attempt.
 func (b *Builder) deleteInstance(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
-	defer cancel()
-	_, err := b.instances().DeleteInstance(ctx, connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id}))
+	retrying, stopRetrying := context.WithTimeout(ctx, cleanupTime)
+	defer stopRetrying()
+	_, err := outlast(retrying, b, func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
+		defer cancel()
+		return b.instances().DeleteInstance(ctx, connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id}))
+	})
 	if connect.CodeOf(err) == connect.CodeNotFound {
 		return nil
 	}

@@ -6,6 +6,8 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // call makes a repeatable call. A patient builder repeats it during an outage.
@@ -21,4 +23,17 @@ func outlast[R any](ctx context.Context, b *Builder, attempt func() (R, error)) 
 		return res, nil
 	})
 	return res, err
+}
+
+// awaitImage waits for an image ID that is unknown while its only runner restarts. It leaves any failure to the next call.
+func (b *Builder) awaitImage(ctx context.Context, id string) {
+	// The unreachable runner may be another one that is dead, so this waits only as long as a restart takes.
+	ctx = instanceio.WithPatience(ctx, 0)
+	_, _ = instanceio.Retry(ctx, func(bool) (any, error) {
+		res, err := b.images().ListImages(ctx, connect.NewRequest(&skerryv1.ListImagesRequest{Image: id}))
+		if err != nil || len(res.Msg.Images) > 0 || len(res.Msg.UnreachableRunners) == 0 {
+			return nil, err
+		}
+		return nil, problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "", "runner %q is not connected", res.Msg.UnreachableRunners[0])
+	})
 }

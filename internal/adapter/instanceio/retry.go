@@ -28,7 +28,7 @@ func IsOutage(err error) bool {
 	case problem.RunnerUnreachable, problem.OutcomeUnknown, problem.NotLeader, problem.ShuttingDown:
 		return true
 	case problem.NoRunner: // also for requirements that no runner meets
-		return strings.Contains(err.Error(), "no runner is up")
+		return strings.Contains(err.Error(), "no runner is up") || strings.Contains(err.Error(), "no runner that stores images is connected")
 	case "": // a connection that breaks can have any other code
 		refusals := []connect.Code{connect.CodeResourceExhausted, connect.CodeUnauthenticated, connect.CodePermissionDenied, connect.CodeNotFound}
 		return apiretry.Repeatable(err) && !slices.Contains(refusals, connect.CodeOf(err))

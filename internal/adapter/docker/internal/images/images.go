@@ -7,7 +7,6 @@ import (
 	"path"
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
@@ -120,17 +119,17 @@ func (s *Images) Commit(r *http.Request, instance string, config *container.Conf
 	if query.Has("pause") && !protocol.Bool(r, "pause") {
 		cluster.Warn("a container is always paused during a commit")
 	}
-	res, err := cluster.API.Instances.SnapshotInstance(r.Context(), connect.NewRequest(req))
+	res, err := protocol.Call(r.Context(), cluster.API.Instances.SnapshotInstance, req)
 	if problem.Of(err).GetReason() == problem.InstanceNotRunning { // its main process has just ended
 		wait := &skerryv1.GetInstanceRequest{InstanceId: instance, WaitStopped: true, WaitMs: new(uint32(30_000))}
 		if _, err = protocol.Call(r.Context(), cluster.API.Instances.GetInstance, wait); err == nil {
-			res, err = cluster.API.Instances.SnapshotInstance(r.Context(), connect.NewRequest(req))
+			res, err = protocol.Call(r.Context(), cluster.API.Instances.SnapshotInstance, req)
 		}
 	}
 	if err != nil {
 		return "", err
 	}
-	id := res.Msg.Image.GetId()
+	id := res.Image.GetId()
 	s.catalog.event(events.ActionCreate, id, cmp.Or(req.Name, id))
 	return id, nil
 }

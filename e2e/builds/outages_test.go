@@ -1,0 +1,115 @@
+package builds
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"path"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/e2e/internal/dockertest"
+	"skerry.internal/internal/testkit/waittest"
+	"skerry.internal/proto/problem"
+)
+
+func proxyTo(a *devtest.Apart) http.Handler {
+	return httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: strings.TrimPrefix(a.Ready.Endpoint, "http://")})
+}
+
+// lossyProxy replaces the response to every second call of some methods with an error, after the call has taken effect.
+type lossyProxy struct {
+	next http.Handler
+	// failures is keyed by the name of the method.
+	failures map[string]error
+
+	mu    sync.Mutex
+	calls map[string]int
+}
+
+func (p *lossyProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	method := path.Base(r.URL.Path)
+	if p.failures[method] == nil || p.count(method)%2 == 0 {
+		p.next.ServeHTTP(w, r)
+		return
+	}
+	p.next.ServeHTTP(httptest.NewRecorder(), r)
+	_ = connect.NewErrorWriter().Write(w, r, problem.Connect(p.failures[method])) // the client may have left
+}
+
+func (p *lossyProxy) count(method string) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.calls[method]++
+	return p.calls[method]
+}
+
+//skerry:test needs=docker
+func TestDockerBuildsAndCommitsOutlastARestart(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "", "one")
+	user := userOf(t, a, "one")
+	broken := problem.New(connect.CodeUnknown, problem.OutcomeUnknown, "", "the link broke during the call")
+	noRunner := problem.New(connect.CodeUnavailable, problem.NoRunner, "", "no runner that stores images is connected").Retry()
+	refused := problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "", "the runner is not connected")
+	proxy := &lossyProxy{next: proxyTo(a), calls: map[string]int{}, failures: map[string]error{"TagImage": noRunner,
+		"ListInstanceFiles": broken, "WriteInstanceFile": broken, "ChangeInstanceFile": broken, "SnapshotInstance": broken, "DeleteInstance": refused}}
+	server := httptest.NewServer(proxy)
+	t.Cleanup(server.Close)
+
+	l := dockertest.Listen(t, []string{"SKERRY_ENDPOINT=" + server.URL, "SKERRY_TOKEN=" + user.Token})
+	devtest.WriteFile(t, l.Dir+"/input", "given\n")
+	devtest.WriteFile(t, l.Dir+"/Dockerfile", `FROM busybox:1
+COPY input /copied
+RUN --mount=type=cache,target=/c --mount=type=bind,source=input,target=/copied echo ran >>/c/log; cat /c/log /copied >/result
+`)
+	l.Expect(`docker build -t built . >log 2>&1 || cat log; echo "warnings $(grep -c 'stays until\|until it is deleted' log)"
+		docker create --name box built true >/dev/null; docker commit box committed >/dev/null
+		docker run committed cat /result /copied`, "warnings 0\nran\ngiven\ngiven\n")
+	for method := range proxy.failures {
+		if proxy.count(method) == 1 {
+			t.Errorf("%s was never called", method)
+		}
+	}
+}
+
+//skerry:test needs=docker exempt=restarted: it restarts a runner itself, while its proxy holds a call
+func TestADockerBuildWaitsForTheRunnerOfItsStep(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "", "one", "two")
+	user, next := userOf(t, a, "one"), proxyTo(a)
+	// The proxy holds the call that names the step's image until that image's runner is down.
+	var tags, laterCalls atomic.Int32
+	crashed := make(chan struct{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		method := path.Base(r.URL.Path)
+		if method == "TagImage" && tags.Add(1) == 1 {
+			<-crashed
+		}
+		next.ServeHTTP(w, r)
+		if method == "ListImages" && tags.Load() > 0 {
+			laterCalls.Add(1)
+		}
+	}))
+	t.Cleanup(server.Close)
+	release := sync.OnceFunc(func() { close(crashed) })
+	defer release()
+
+	l := dockertest.Listen(t, []string{"SKERRY_ENDPOINT=" + server.URL, "SKERRY_TOKEN=" + user.Token}, "--runner", "one")
+	devtest.WriteFile(t, l.Dir+"/Dockerfile", "FROM busybox:1\nCOPY Dockerfile /\n")
+	l.Shell(`(docker build . >log 2>&1 && echo built >result || cp log result) >/dev/null 2>&1 &`)
+	ended := func() bool { return l.Shell(`test ! -s result || echo ended`) != "" }
+	waittest.Until(t, "the step has ended", func() bool { return tags.Load() > 0 })
+	a.Crash("one")
+	release()
+	waittest.Until(t, "the build waits or ends", func() bool { return laterCalls.Load() > 1 || ended() })
+	a.Nodes["one"].Start()
+	waittest.Until(t, "the build ends", ended)
+	l.Expect("cat result", "built\n")
+}
