@@ -67,6 +67,49 @@ func TestACachedStepFillsTheCacheMountOfAnotherRunner(t *testing.T) {
 		"ran-filler saw 1 filled.\nsaw 2 filled.\nran-filler saw 3 filled.\nsaw 4 filled.\n.\n")
 }
 
+func TestACachedStepFillsACacheMountThatAnotherBuildHasReplaced(t *testing.T) {
+	t.Parallel()
+	u := userOf(t, devtest.NewApart(t, "", "one"), "one")
+	u.Dockerfile(fmt.Sprintf(fillThenRead, "", "true"))
+	u.Expect(`build() { skerry image build "$@" . >log 2>&1 || cat log; echo "$(grep '^saw\|^ran-' log | xargs)."; }
+		build --build-arg N=a --build-arg READ=1
+		build --build-arg N=b --target filler --no-cache
+		build --build-arg N=a --build-arg READ=2
+		skerry volume delete $(skerry volume list --named | grep -o '^build-cache[^ ]*') >/dev/null
+		build --build-arg N=c --target filler
+		build --build-arg N=a --build-arg READ=3`,
+		"ran-filler saw 1 filled.\nran-filler.\nran-filler saw 2 filled.\nran-filler.\nran-filler saw 3 filled.\n")
+}
+
+// Docker never runs a cached step, so that cannot fail a build.
+func TestACachedStepThatCannotRunAgainFailsNoBuild(t *testing.T) {
+	t.Parallel()
+	u := userOf(t, devtest.NewApart(t, "", "one", "two"), "one")
+	u.Dockerfile(`FROM busybox:1
+ARG N
+RUN --mount=type=cache,target=/c mkdir /c/clone
+ARG READ
+RUN --mount=type=cache,target=/c echo saw $(ls /c) $READ
+`)
+	u.Expect(`build() { skerry image build --runner $1 --build-arg N=$2 --build-arg READ=$3 . >log 2>&1 || echo failed; echo "$(grep -o '^saw.*\|warning' log | xargs)."; }
+		build one a 1; build two b 2; build two a 3; build two c 4`,
+		"saw clone 1.\nsaw clone 2.\nwarning saw clone 3.\nfailed\n.\n")
+}
+
+func TestALockedCacheMountAfterASharedOneExcludesOtherBuilds(t *testing.T) {
+	t.Parallel()
+	u := userOf(t, devtest.NewApart(t, "", "one"), "one")
+	u.Dockerfile(`FROM busybox:1
+ARG N
+RUN --mount=type=cache,target=/c touch /c/filled$N
+RUN --mount=type=cache,target=/c,sharing=locked test -e /c/filled$N && mkdir /c/lock && echo locked && if [ $N = 1 ]; then sleep 1000; fi
+`)
+	u.Expect(`skerry image build --build-arg N=1 . >log1 2>&1 & first=$!
+		until grep -qs ^locked log1; do kill -0 $first; sleep 0.1; done
+		code=0; skerry image build --build-arg N=2 . >log2 2>&1 || code=$?
+		kill $first; wait $first || true; echo "exit $code, $(grep '^locked\|^mkdir' log2)"`, "exit 0, locked\n")
+}
+
 // pausedBuild starts a build in the background, and waits until it is between its two cache mounts. resume lets it continue.
 const pausedBuild = `skerry image build $flags --build-arg N=a . >log 2>&1 & build=$!
 	until grep -qs ^paused log; do kill -0 $build; sleep 0.1; done

@@ -2,6 +2,7 @@ package imagebuild
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -28,6 +29,8 @@ type cacheStep struct {
 	name string
 	// from is the stage before the step.
 	from *Stage
+	// cached is set if this build has taken the step's result from the cache.
+	cached bool
 }
 
 // cacheKey identifies a cache mount's directory within a build.
@@ -72,7 +75,7 @@ func hasLeft(err error) bool {
 
 // explainPinned covers a stage of another architecture, which another runner could have run.
 func explainPinned(runner string, err error) error {
-	if problem.Of(err).GetReason() != problem.NoRunner {
+	if p := problem.Of(err); p.GetReason() != problem.NoRunner || p.GetRetryable() { // a retryable one is an outage
 		return err
 	}
 	return fmt.Errorf("the step must run on runner %s, which has its cache mount, unless the mount gets another id: %w", runner, err)
@@ -110,8 +113,7 @@ func (b *Builder) runAfterEarlier(ctx context.Context, runner string, t cacheSte
 	for i, e := range earlier {
 		lacks, err := b.lacksFilesOf(ctx, t, e)
 		if err == nil && lacks {
-			b.Report("running an earlier step again, because the cache mount on runner " + runner + " lacks its files")
-			_, err = b.runAfterEarlier(ctx, runner, e, earlier[:i])
+			err = b.runAgain(ctx, runner, e, earlier[:i])
 		}
 		if err != nil {
 			return nil, fmt.Errorf("fill the cache mount again: %w", err)
@@ -125,35 +127,19 @@ func (b *Builder) runAfterEarlier(ctx context.Context, runner string, t cacheSte
 	return image, b.noteFilled(ctx, t, image)
 }
 
-// filledName is a further name of a step's image. It records that the step ran with a volume.
-func filledName(t cacheStep, c *heldCache) string { return cacheName("filled", t.name, c.volume) }
-
-func (b *Builder) noteFilled(ctx context.Context, t cacheStep, image *skerryv1.Image) error {
+// runAgain runs an earlier step for the files that it writes to its cache mounts.
+func (b *Builder) runAgain(ctx context.Context, runner string, t cacheStep, earlier []cacheStep) error {
+	b.Report("running an earlier step again, because the cache mount on runner " + runner + " lacks its files")
+	_, err := b.runAfterEarlier(ctx, runner, t, earlier)
+	exit, exited := errors.AsType[*ExitError](err)
+	if !exited || !t.cached {
+		return err
+	}
+	// Docker never runs a cached step, so its failure must not end the build. It may fail
+	// just because the files are there after all, as git clone does.
+	b.Report("warning: the cache mount may lack the files of that step: " + exit.Error())
 	for _, m := range t.caches() {
-		c := b.caches.held[m.cacheKey()]
-		c.filledBy[t.name] = true
-		if _, err := b.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: filledName(t, c), Cache: true}); err != nil {
-			return err
-		}
+		b.caches.held[m.cacheKey()].filledBy[t.name] = true
 	}
 	return nil
-}
-
-// lacksFilesOf reports whether an earlier step writes to one of t's cache mounts, and has not run with the volume that t gets.
-func (b *Builder) lacksFilesOf(ctx context.Context, t, earlier cacheStep) (bool, error) {
-	for _, m := range t.caches() {
-		c := b.caches.held[m.cacheKey()]
-		if !earlier.writesTo(m.cacheKey()) || c.filledBy[earlier.name] {
-			continue
-		}
-		if c.isNew || b.NoCache {
-			return true, nil
-		}
-		image, err := b.Find(ctx, filledName(earlier, c))
-		if err != nil || image == nil {
-			return err == nil, err
-		}
-		c.filledBy[earlier.name] = true
-	}
-	return false, nil
 }

@@ -28,6 +28,8 @@ type heldCache struct {
 	instance string
 	// isNew is set if the volume did not exist before.
 	isNew bool
+	// exclusive is set once this build has found itself to be the volume's only user.
+	exclusive bool
 	// filledBy has the names of the steps that are known to have run with the volume.
 	filledBy map[string]bool
 }
@@ -36,11 +38,13 @@ func (b *Builder) volumes() skerryv1connect.NamedVolumeServiceClient {
 	return skerryv1connect.NewNamedVolumeServiceClient(b.API.Connection())
 }
 
-// holdCache gives a cache mount a volume on a runner, unless it has one there.
+// holdCache gives a cache mount a volume on a runner, unless it has one there that suits it.
 func (b *Builder) holdCache(ctx context.Context, runner string, s *Stage, m Mount) error {
 	old := b.caches.held[m.cacheKey()]
 	if old != nil && old.runner == runner {
-		return nil
+		if err := b.claim(ctx, m, old); !errors.Is(err, errCacheTaken) {
+			return err
+		}
 	}
 	b.releaseCaches(ctx, func(c *heldCache) bool { return c == old })
 	for {
@@ -68,10 +72,33 @@ func (b *Builder) chooseVolume(ctx context.Context, runner string, m Mount) (*he
 		if err != nil {
 			return nil, err
 		}
-		if !m.Exclusive || len(users) == 0 {
-			return &heldCache{runner: runner, volume: volume, isNew: !exists, filledBy: map[string]bool{}}, b.clearCache(ctx, volume, exists)
+		if m.Exclusive && len(users) > 0 {
+			continue
 		}
+		cleared, err := b.clearCache(ctx, volume, exists)
+		isNew := !exists || cleared
+		if err == nil && isNew {
+			err = b.forgetFilled(ctx, volume)
+		}
+		return &heldCache{runner: runner, volume: volume, isNew: isNew, filledBy: map[string]bool{}}, err
 	}
+}
+
+// claim returns errCacheTaken if a mount needs the volume for itself, and another build holds it.
+// Of two builds that chose the same volume, at least one sees the other here.
+func (b *Builder) claim(ctx context.Context, m Mount, c *heldCache) error {
+	if !m.Exclusive || c.exclusive {
+		return nil
+	}
+	_, users, err := b.usersOf(ctx, c.volume)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(users, func(id string) bool { return id != c.instance }) {
+		return errCacheTaken
+	}
+	c.exclusive = true
+	return nil
 }
 
 // usersOf returns the instances that mount a volume.
@@ -86,24 +113,24 @@ func (b *Builder) usersOf(ctx context.Context, volume string) (exists bool, inst
 	return len(res.Msg.Volumes) > 0, instances, nil
 }
 
-// clearCache applies NoCache to a cache mount, once in a build.
-func (b *Builder) clearCache(ctx context.Context, volume string, exists bool) error {
+// clearCache applies NoCache to a cache mount, once in a build. It reports whether that has removed the volume.
+func (b *Builder) clearCache(ctx context.Context, volume string, exists bool) (removed bool, _ error) {
 	if !b.NoCache || slices.Contains(b.caches.cleared, volume) {
-		return nil
+		return false, nil
 	}
 	b.caches.cleared = append(b.caches.cleared, volume)
 	if !exists {
-		return nil
+		return false, nil
 	}
 	_, err := b.volumes().DeleteNamedVolume(ctx, connect.NewRequest(&skerryv1.DeleteNamedVolumeRequest{Name: volume}))
-	switch connect.CodeOf(err) {
-	case connect.CodeNotFound:
-	case connect.CodeFailedPrecondition:
+	switch {
+	case err == nil, connect.CodeOf(err) == connect.CodeNotFound:
+		return true, nil
+	case connect.CodeOf(err) == connect.CodeFailedPrecondition:
 		b.Report("warning: a cache mount keeps its files, because another build uses it")
-	default:
-		return err
+		return false, nil
 	}
-	return nil
+	return false, err
 }
 
 // mountStopped sets the cache's instance.
@@ -111,16 +138,10 @@ func (b *Builder) mountStopped(ctx context.Context, s *Stage, m Mount, c *heldCa
 	spec := &skerryv1.InstanceSpec{Image: s.image.Id, Network: skerryv1.NetworkNone,
 		Mounts: []*skerryv1.InstanceMount{{NamedVolume: c.volume, Path: "/.skerry-" + c.volume}}}
 	return b.inMachineWith(ctx, machineOptions{runner: c.runner, keep: true}, spec, func(own machine) error {
-		if m.Exclusive { // of two builds that chose the same volume, at least one sees the other here
-			_, users, err := b.usersOf(ctx, c.volume)
-			if err != nil {
-				return err
-			}
-			if slices.ContainsFunc(users, func(id string) bool { return id != own.Instance }) {
-				return errCacheTaken
-			}
-		}
 		c.instance = own.Instance
+		if err := b.claim(ctx, m, c); err != nil {
+			return err
+		}
 		_, err := call(ctx, b, b.instances().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: own.Instance})
 		return err
 	})

@@ -157,16 +157,17 @@ func (s *Stage) apply(ctx context.Context, t step) (err error) {
 	if n := len(image.GetIncompleteOn()); n > 0 && n == len(image.GetRunners()) { // its only whole copy was evicted
 		image = nil
 	}
-	if image != nil && t.inputs != nil {
+	cached := image != nil
+	if cached && t.inputs != nil {
 		b.Report(Cached)
-	} else if image == nil && err == nil {
+	} else if !cached && err == nil {
 		image, err = s.executeAs(ctx, t, name)
 	}
 	if err != nil {
 		return err
 	}
 	if len(t.caches()) > 0 {
-		b.caches.steps = append(b.caches.steps, cacheStep{t, name, s.Clone()})
+		b.caches.steps = append(b.caches.steps, cacheStep{step: t, name: name, from: s.Clone(), cached: cached})
 	}
 	s.image, s.missing = image, nil
 	return nil
@@ -175,7 +176,7 @@ func (s *Stage) apply(ctx context.Context, t step) (err error) {
 // executeAs runs a step, and caches its result under a name.
 func (s *Stage) executeAs(ctx context.Context, t step, name string) (image *skerryv1.Image, err error) {
 	if len(t.caches()) > 0 {
-		image, err = s.builder.runWithCaches(ctx, cacheStep{t, name, s})
+		image, err = s.builder.runWithCaches(ctx, cacheStep{step: t, name: name, from: s})
 	} else {
 		image, err = s.execute(ctx, t)
 	}

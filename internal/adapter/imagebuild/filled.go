@@ -1,0 +1,87 @@
+package imagebuild
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/adapter/instanceio"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// filledName is a further name of a step's image. It records that the step ran with a volume.
+// It has as many digits as a step's own name, so runners treat both alike.
+func filledName(t cacheStep, c *heldCache) string {
+	return fmt.Sprintf("%s%.10x", filledPrefix(c.volume), sha256.Sum256([]byte(t.name)))
+}
+
+// filledPrefix starts each filledName of a volume.
+func filledPrefix(volume string) string {
+	return fmt.Sprintf("%s%.10x", instanceio.CachePrefix, sha256.Sum256([]byte("filled "+volume)))
+}
+
+func (b *Builder) noteFilled(ctx context.Context, t cacheStep, image *skerryv1.Image) error {
+	for _, m := range t.caches() {
+		c := b.caches.held[m.cacheKey()]
+		c.filledBy[t.name] = true
+		if _, err := b.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: filledName(t, c), Cache: true}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// forgetFilled deletes the records of an earlier volume with the same name. It must precede the
+// creation of the new one, because other builds trust the records of a volume that exists.
+func (b *Builder) forgetFilled(ctx context.Context, volume string) error {
+	prefix := filledPrefix(volume)
+	for {
+		res, err := call(ctx, b, b.images().ListImages, &skerryv1.ListImagesRequest{NamePrefix: prefix})
+		if err != nil {
+			return err
+		}
+		deleted, err := b.deleteNames(ctx, res.Msg.Images, prefix)
+		if err != nil || !res.Msg.Truncated || deleted == 0 {
+			return err
+		}
+	}
+}
+
+// deleteNames deletes those names of some images that start with prefix, and counts them.
+func (b *Builder) deleteNames(ctx context.Context, images []*skerryv1.Image, prefix string) (deleted int, _ error) {
+	for _, image := range images {
+		for _, name := range image.Names {
+			if !strings.HasPrefix(name, prefix) {
+				continue
+			}
+			_, err := call(ctx, b, b.images().DeleteImage, &skerryv1.DeleteImageRequest{Image: name})
+			if err != nil && connect.CodeOf(err) != connect.CodeNotFound { // another build may have deleted it
+				return deleted, err
+			}
+			deleted++
+		}
+	}
+	return deleted, nil
+}
+
+// lacksFilesOf reports whether an earlier step writes to one of t's cache mounts, and has not run with the volume that t gets.
+func (b *Builder) lacksFilesOf(ctx context.Context, t, earlier cacheStep) (bool, error) {
+	for _, m := range t.caches() {
+		c := b.caches.held[m.cacheKey()]
+		if !earlier.writesTo(m.cacheKey()) || c.filledBy[earlier.name] {
+			continue
+		}
+		if c.isNew || b.NoCache {
+			return true, nil
+		}
+		image, err := b.Find(ctx, filledName(earlier, c))
+		if err != nil || image == nil {
+			return err == nil, err
+		}
+		c.filledBy[earlier.name] = true
+	}
+	return false, nil
+}
