@@ -1,12 +1,16 @@
 package coordinator
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -43,6 +47,24 @@ func TestI10ConcurrentArchivesCannotFillTheState(t *testing.T) {
 		view := s.leader().state.Read()
 		if names, bytes := view.FamilyImageNames("ann"), view.FamilyBytes("ann"); names != 400 || bytes < most {
 			t.Errorf("the family has %d names, which count %d bytes", names, bytes)
+		}
+	})
+}
+
+func TestUnfinishedUploadsKeepNoOtherNameWaiting(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := newNameSite(startSite(t, 1), "a")
+		s.load("a", "", imageID(0))
+		quota, ann := s.leader().quota, auth.Identity{Role: skerryv1.RoleAgent, Subject: "ann"}
+		settle, err := quota.Reserve(t.Context(), ann, quota.Most) // as about 15 uploads do
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer settle(0)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := s.images.TagImage(ctx, connect.NewRequest(&skerryv1.TagImageRequest{Image: imageID(0), Name: taskName})); err != nil {
+			t.Error(err)
 		}
 	})
 }

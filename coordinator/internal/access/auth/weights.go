@@ -66,10 +66,14 @@ func (w *Quota) weigh(root string, size int) *weight {
 // its family already. It is asked before the record is committed, so that calls
 // under way at a change of the leader may go beyond.
 func (w *Quota) MakeRoom(id Identity, record proto.Message) error {
+	return w.MakeRoomFor(id, proto.Size(record)+state.RecordBytes)
+}
+
+// MakeRoomFor is MakeRoom for a record that counts size bytes. It does not wait for the calls that use Reserve.
+func (w *Quota) MakeRoomFor(id Identity, size int) error {
 	if id.Role != skerryv1.RoleAgent {
 		return nil
 	}
-	size := proto.Size(record) + state.RecordBytes
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	known := w.weigh(w.Store.Read().Root(id.Subject), size)

@@ -44,10 +44,10 @@ func (n *Namer) admit(ctx context.Context, agent, name string) (settle func(give
 		e := problem.Limit("name", fmt.Sprint(maxFamilyNames, " image names of an agent and its children"), "")
 		return nil, e.Suggest("delete a name with %s, or reuse one", action.DeleteImage)
 	}
-	most := nameBytes(agent, name)
-	if name == "" {
-		most = maxImageNames * nameBytes(agent, strings.Repeat("x", maxNameBytes))
+	if name != "" {
+		return func([]string) {}, n.Quota.MakeRoomFor(auth.Caller(ctx), nameBytes(agent, name))
 	}
+	most := maxImageNames * nameBytes(agent, strings.Repeat("x", maxNameBytes))
 	charge, err := n.Quota.Reserve(ctx, auth.Caller(ctx), most)
 	if err != nil {
 		return nil, err
