@@ -10,7 +10,8 @@ import (
 
 func TestADrainEndsTheWorkOfARunnerThatMissedItsDeadline(t *testing.T) {
 	t.Parallel()
-	for name, leave := range map[string]bool{"stop": false, "leave running": true} {
+	for name, c := range map[string]struct{ leave, migrate bool }{"stop": {}, "leave running": {leave: true}, "migrate": {migrate: true}} {
+		leave, migrate := c.leave, c.migrate
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			a := devtest.NewApart(t, "", "one")
@@ -19,7 +20,7 @@ func TestADrainEndsTheWorkOfARunnerThatMissedItsDeadline(t *testing.T) {
 			command := c.Start(t, "echo up; until [ -e go ]; do sleep 0.05; done", nil)
 			a.Eventually("it runs", func() bool { return c.Log(t, command.Id, "") == "up\n" })
 			a.Crash("one")
-			devtest.Succeed(t, a.CA.Runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "one", DeadlineS: new(uint32(0)), LeaveRunning: leave})
+			devtest.Succeed(t, a.CA.Runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "one", DeadlineS: new(uint32(0)), LeaveRunning: leave, Migrate: migrate})
 			a.Eventually("the drain has ended", func() bool { return a.RunnerNamed("one").Schedule == skerryv1.RunnerDrained })
 			a.Nodes["one"].Start()
 			a.Up("one")

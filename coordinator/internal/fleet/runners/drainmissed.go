@@ -47,8 +47,8 @@ func (d *Drainer) endMissedWork(ctx context.Context) (pending bool) {
 // reachedDeadline reports whether a runner's drain has ended at a deadline that stops all its work.
 func reachedDeadline(r *raftlogv1.Runner) bool {
 	drain := r.GetDrain()
-	stopsWork := !drain.GetLeaveRunning() && drain.GetMigration() == nil
-	return r.GetSchedule() == skerryv1.RunnerDrained && stopsWork && !drain.GetEnded().AsTime().Before(drain.GetDeadline().AsTime())
+	endedEarly := drain.GetEnded().AsTime().Before(drain.GetDeadline().AsTime())
+	return r.GetSchedule() == skerryv1.RunnerDrained && !drain.GetLeaveRunning() && !endedEarly
 }
 
 func (d *Drainer) endWork(ctx context.Context, l *links.Link) error {
