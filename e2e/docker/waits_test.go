@@ -52,6 +52,30 @@ func TestStartsOutlastARestartBesideADeadRunner(t *testing.T) {
 	}
 }
 
+//skerry:test slow
+func TestCallsForARunningContainerSayWhyTheyWait(t *testing.T) {
+	t.Parallel()
+	for _, call := range []string{"exec job true", "stop -t 0 job", "rm -f job"} {
+		t.Run(call, func(t *testing.T) {
+			t.Parallel()
+			a := devtest.NewApart(t, "", "one")
+			l := dockertest.Listen(t, []string{"SKERRY_ENDPOINT=" + a.Ready.Endpoint, "SKERRY_TOKEN=" + a.Ready.Token})
+			l.Shell(`skerry image load --name own ` + imagetest.Bash(t).ArchiveFile(t, "") + `; docker run -d --name job own sleep 1000`)
+			a.Nodes["one"].Kill()
+
+			result := make(chan error, 1)
+			client := l.Command(t.Context(), strings.Fields("docker "+call)...)
+			go func() { result <- client.Run() }()
+			saysWhy := func() bool { return strings.Contains(l.Log.String(), "containers are waiting for the cluster: ") }
+			a.Eventually("the listener's log says why, or the call ends", func() bool { return saysWhy() || len(result) > 0 })
+			a.Nodes["one"].Start()
+			if err := <-result; err != nil || !saysWhy() {
+				t.Errorf("%v\n%s", err, l.Log.String())
+			}
+		})
+	}
+}
+
 func TestStartsThatNothingCanServeFail(t *testing.T) {
 	t.Parallel()
 	s := dockertest.New(t, "", nil)

@@ -46,7 +46,7 @@ func stopAsAsked(b *box, r *http.Request) (bool, error) {
 		}
 		req.TimeoutS = stopTimeout(&seconds)
 	}
-	stopped, err := lifecycle{b}.stop(b.ctx, req)
+	stopped, err := lifecycle{b}.stop(reportingTo(b.ctx, r), req)
 	if stopped && err == nil {
 		b.event(events.ActionStop)
 	}
@@ -94,7 +94,7 @@ func kill(b *box, w http.ResponseWriter, r *http.Request) (err error) {
 		return now.notRunning()
 	case number == sigkill || !now.live(): // Ctrl-C also ends a docker run that waits for its start
 		var stopped bool
-		if stopped, err = (lifecycle{b}).kill(b.ctx); !stopped && err == nil {
+		if stopped, err = (lifecycle{b}).kill(reportingTo(b.ctx, r)); !stopped && err == nil {
 			return now.notRunning()
 		}
 	default: // a repetition would send it twice
@@ -114,7 +114,7 @@ func remove(b *box, w http.ResponseWriter, r *http.Request) error {
 	force, now := protocol.Bool(r, "force"), b.get()
 	// Only a failure that the client can know about is discarded.
 	q := removal{kill: force, discard: force && now.Uncopied != nil, volumes: protocol.Bool(r, "v") || now.HostConfig.AutoRemove}
-	return changed(w, true, q.apply(b.ctx, b))
+	return changed(w, true, q.apply(reportingTo(b.ctx, r), b))
 }
 
 // setPaused serves pause and unpause.
@@ -127,11 +127,11 @@ func setPaused(b *box, w http.ResponseWriter, r *http.Request) (err error) {
 		return now.notRunning()
 	case action == events.ActionPause:
 		state = container.StatePaused
-		_, err = protocol.Call(b.ctx, api.PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: now.Instance})
+		_, err = protocol.Call(reportingTo(b.ctx, r), api.PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: now.Instance})
 	case now.Status != container.StatePaused || now.Ending:
 		return protocol.Errorf(http.StatusConflict, "Container %s is not paused", b.id)
 	default: // the hold keeps one that has just stopped from running again
-		_, err = protocol.Call(b.ctx, api.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: now.Instance, HoldMain: true})
+		_, err = protocol.Call(reportingTo(b.ctx, r), api.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: now.Instance, HoldMain: true})
 	}
 	if err == nil {
 		b.note(func(r *record) { r.Status = state })

@@ -2,6 +2,7 @@ package containers
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -105,7 +106,7 @@ func (e *exec) start(w http.ResponseWriter, r *http.Request) error {
 		return protocol.Errorf(http.StatusConflict, "exec command %s has already run", e.id)
 	}
 	before, began := e.b.get(), time.Now()
-	refusal := e.blame(e.submit(before, q))
+	refusal := e.blame(e.submit(reportingTo(e.b.ctx, r), before, q))
 	if r.Context().Err() != nil && time.Since(began) > slowStart {
 		faults{e.b}.report(&instanceio.Fault{Cause: ending.Unreachable, Detail: "the client left while its command waited to start"})
 	}
@@ -152,9 +153,9 @@ func (l lenient) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-func (e *exec) submit(r *record, q container.ExecStartRequest) error {
+func (e *exec) submit(ctx context.Context, r *record, q container.ExecStartRequest) error {
 	defer close(e.submitted)
-	ctx, c := e.b.ctx, e.config
+	c := e.config
 	if r.Status != container.StateRunning || r.Ending {
 		return r.notRunning()
 	}

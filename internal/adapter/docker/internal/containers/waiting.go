@@ -22,7 +22,12 @@ type clientKey struct{}
 
 // forClient makes the starts of a context wait only for as long as a request's client does.
 func forClient(ctx context.Context, r *http.Request) context.Context {
-	return context.WithValue(instanceio.WaitOf(r.Context()).Apply(ctx), clientKey{}, r.Context())
+	return context.WithValue(reportingTo(ctx, r), clientKey{}, r.Context())
+}
+
+// reportingTo makes the calls of a context say why they keep a request waiting.
+func reportingTo(ctx context.Context, r *http.Request) context.Context {
+	return instanceio.WaitOf(r.Context()).Apply(ctx)
 }
 
 // clientOf returns a context that ends when nobody waits for a start any more.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -13,10 +14,11 @@ import (
 
 // ShowOnTerminal writes a line to the standard error of a request's client, if that is a terminal.
 // It does not use the attached streams: programs read those as the container's output, and docker start has none.
-// It skips the listener's own terminal, which shows the log.
+// It skips the listener's own terminal, which shows the log. It also skips docker exec, because a program
+// that runs it on a terminal takes all that appears there for the command's output.
 func ShowOnTerminal(r *http.Request, text string) {
 	pid := clientProcess(r)
-	if pid == 0 {
+	if pid == 0 || strings.Contains(r.URL.Path, "/exec/") {
 		return
 	}
 	name := fmt.Sprintf("/proc/%d/fd/2", pid)
