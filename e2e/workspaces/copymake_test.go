@@ -15,12 +15,12 @@ const (
 	makeProject = `mkdir -p m/data; cd m; echo a0 >a; echo b0 >b; echo d0 >data/0.csv
 		printf 'all: out total\nout: mid b\n\tcat mid b >out\nmid: a\n\tcat a >mid\ntotal: $(wildcard data/*.csv)\n\tcat data/*.csv >total\n' >Makefile`
 	// hideRules leaves a Makefile from which Skerry cannot tell the outputs.
-	hideRules = `cd m; mv Makefile rules.mk; echo 'include rules.mk' >Makefile`
+	hideRules = `cd m; mv Makefile rules; echo 'include $(shell echo rules)' >Makefile`
 	// tick lets the kernel's coarse clock advance, as make itself requires between an edit and a build.
 	tick = "sleep 0.02"
 	// staleOutputs prints the outputs that make trusts, although the present sources give other bytes.
-	staleOutputs = `cd m; if make -q mid; then cmp -s a mid || echo mid; fi; if make -q out; then cat a b | cmp -s - out || echo out; fi
-		if make -q total; then cat data/*.csv | cmp -s - total || echo total; fi`
+	staleOutputs = `cd m; if make -sq mid; then cmp -s a mid || echo mid; fi; if make -sq out; then cat a b | cmp -s - out || echo out; fi
+		if make -sq total; then cat data/*.csv | cmp -s - total || echo total; fi`
 )
 
 // TestMakeTrustsNoStaleOutput lets a laptop and an agent edit and build one project with make, between

@@ -30,7 +30,7 @@ func (im *Import) placeInOrder(ctx context.Context, overwrite bool) ([]error, er
 	schedule.Touch(im.w.Tree(), im.touched)
 	// A file that was refused may be a newer source of the unchanged ones.
 	if refused := slices.ContainsFunc(errs, func(err error) bool { return err != nil }); !refused {
-		schedule.Touch(im.w.Tree(), makefile.Sources(im.w.Tree(), filetime.Overtaken(files)))
+		schedule.Touch(im.w.Tree(), makefile.Renewable(im.w.Tree(), filetime.Overtaken(files), files))
 	}
 	return errs, nil
 }

@@ -32,8 +32,8 @@ func (w *Workspace) renewRestored(ctx context.Context, snapshot cas.Digest, p st
 	if err != nil {
 		return err
 	}
-	equal := makefile.Sources(w.Tree(), slices.Concat(retimed, filetime.Overtaken(files)))
-	changed := slices.DeleteFunc(files, func(f filetime.File) bool { return !f.Changed })
+	equal := makefile.Renewable(w.Tree(), slices.Concat(retimed, filetime.Overtaken(files)), files)
+	changed := slices.DeleteFunc(slices.Clone(files), func(f filetime.File) bool { return !f.Changed })
 	renewed := slices.Concat(changed, equal)
 	filetime.NewSchedule(renewed).Touch(w.Tree(), renewed)
 	if len(changed) == 0 {
@@ -41,7 +41,7 @@ func (w *Workspace) renewRestored(ctx context.Context, snapshot cas.Digest, p st
 	}
 	oldest := slices.MinFunc(changed, func(a, b filetime.File) int { return a.Time.Compare(b.Time) })
 	sources, err := w.changedSources(ctx, head, snapshot, p, oldest)
-	sources = makefile.Sources(w.Tree(), sources)
+	sources = makefile.Renewable(w.Tree(), sources, files)
 	filetime.NewSchedule(sources).Touch(w.Tree(), sources)
 	return err
 }

@@ -1,8 +1,8 @@
 package filecopy
 
 import (
+	"context"
 	"maps"
-	"path"
 	"slices"
 	"time"
 
@@ -13,7 +13,7 @@ import (
 // planTimes orders the files in time. Written files get the current time, in the source's order.
 // That is all, unless one of them may be an output. The destination's files that rsync -a would
 // leave newer than that output then get a new time too, so that they stay newer.
-func (p *planner) planTimes(local *Local) {
+func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 	var written []*step
 	for i := range p.copies {
 		s := &p.copies[i]
@@ -22,18 +22,18 @@ func (p *planner) planTimes(local *Local) {
 			written = append(written, s)
 		}
 	}
-	if len(written) == 0 {
+	if len(written) == 0 || p.dest.top == nil {
 		return
 	}
-	targets := p.targets(local)
+	targets := p.targets(ctx, local, there)
 	outputs := slices.DeleteFunc(slices.Clone(written), func(s *step) bool { return !targets.Match(s.path) })
 	if len(outputs) == 0 {
 		return
 	}
 	oldestOutput := slices.MinFunc(outputs, func(a, b *step) int { return a.order.Compare(b.order) }).order
 
-	var newestOwn time.Time
-	for _, s := range p.remainingFiles() {
+	var own []step
+	for _, s := range p.remainingFiles(ctx, targets) {
 		isOwn := !s.from.version().same(s.to.version())
 		// The other side has built without this edit, whatever the clocks say.
 		editedSource := isOwn && s.from != nil && !targets.Match(s.path)
@@ -41,20 +41,29 @@ func (p *planner) planTimes(local *Local) {
 			continue
 		}
 		p.touches = append(p.touches, s)
-		if isOwn && s.order.After(newestOwn) {
-			newestOwn = s.order
+		if isOwn {
+			own = append(own, s)
 		}
 	}
-	if !newestOwn.IsZero() {
-		p.makeSourcesNewest(written, targets)
-		p.warnOfOlder(outputs, newestOwn, targets)
+	if len(own) == 0 {
+		return
 	}
+	own = oldestFirst(own)
+	since := own[0].order
+	if slices.ContainsFunc(own, func(s step) bool { return targets.Match(s.path) }) {
+		since = time.Time{} // the destination has built without the copied sources
+	}
+	p.makeSourcesNewest(written, since, targets)
+	p.warnOfOlder(outputs, own[len(own)-1].order, targets)
 }
 
-// remainingFiles returns the destination's files that are neither written, deleted nor ignored.
-// The order of each is the time that it would have after rsync -a.
-func (p *planner) remainingFiles() []step {
+// remainingFiles returns the destination's files that are neither written nor deleted. Of the ignored ones,
+// it has only the sources that a Makefile names. The order of each is the time that it would have after rsync -a.
+func (p *planner) remainingFiles(ctx context.Context, targets *makefile.Targets) []step {
 	files := map[string]step{}
+	p.dest.walkNeeded(ctx, ".", p.dest.top, p.dest.above, targets, func(at string, n *node) {
+		files[at] = step{path: at, to: n, order: n.modified}
+	})
 	p.dest.top.walkFiles(".", p.dest.above, func(at string, n *node) {
 		files[at] = step{path: at, from: p.source.top.at(at), to: n, order: n.modified}
 	})
@@ -70,9 +79,9 @@ func (p *planner) remainingFiles() []step {
 	return slices.Collect(maps.Values(files))
 }
 
-// makeSourcesNewest is for a destination with changes of its own, which neither side's outputs
-// may be trusted to include. The sources keep their order among themselves.
-func (p *planner) makeSourcesNewest(written []*step, targets *makefile.Targets) {
+// makeSourcesNewest is for a destination with changes of its own, which the copied outputs cannot
+// include. It applies to the sources from the time since on, which keep their order among themselves.
+func (p *planner) makeSourcesNewest(written []*step, since time.Time, targets *makefile.Targets) {
 	files := slices.Clone(written)
 	for i := range p.touches {
 		files = append(files, &p.touches[i])
@@ -81,7 +90,7 @@ func (p *planner) makeSourcesNewest(written []*step, targets *makefile.Targets) 
 	slices.SortFunc(files, byOrder)
 	newest := files[len(files)-1].order
 	for _, s := range files {
-		if !targets.Match(s.path) {
+		if !s.order.Before(since) && !targets.Match(s.path) {
 			newest = newest.Add(time.Nanosecond)
 			s.order = newest
 		}
@@ -92,45 +101,13 @@ func (p *planner) makeSourcesNewest(written []*step, targets *makefile.Targets) 
 func (p *planner) warnOfOlder(outputs []*step, change time.Time, targets *makefile.Targets) {
 	var older []string
 	for _, s := range outputs {
-		if !s.order.After(change) {
+		if !s.order.After(change) && !targets.Names(s.path) {
 			older = append(older, s.path)
 		}
 	}
-	if targets.Vague() && len(older) > 0 {
-		p.report.Warnings = append(p.report.Warnings, "make may miss the copied files, because the destination has newer changes; touch those that are sources: "+firstNames(older))
+	if len(older) > 0 {
+		p.report.Warnings = append(p.report.Warnings, "make may miss the copied files, because the destination has newer changes; in the destination, touch those that are sources: "+firstNames(older))
 	}
-}
-
-// targets reads the build files that the destination has after the copy. Only those with the local content can be read.
-func (p *planner) targets(local *Local) *makefile.Targets {
-	isLocal := map[string]bool{}
-	note := func(at string, hasLocalContent bool) {
-		if slices.Contains(makefile.BuildFiles, path.Base(at)) {
-			isLocal[at] = hasLocalContent
-		}
-	}
-	p.dest.top.walkDirs(".", func(dir string) {
-		for _, name := range makefile.BuildFiles {
-			if p.dest.top.at(dir).child(name) != nil {
-				note(path.Join(dir, name), !p.upload)
-			}
-		}
-	})
-	for _, s := range p.unchanged {
-		note(s.path, true)
-	}
-	for _, s := range p.copies {
-		note(s.path, p.upload)
-	}
-	targets := &makefile.Targets{}
-	for _, at := range slices.Sorted(maps.Keys(isLocal)) {
-		if isLocal[at] {
-			targets.Read(local.dir, at)
-		} else {
-			targets.AddUnread(at)
-		}
-	}
-	return targets
 }
 
 // touchLocal starts a download's schedule, and returns its At. The touches come before the copies,

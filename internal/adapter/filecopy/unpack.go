@@ -77,7 +77,7 @@ type unpacker struct {
 
 // renewTimes gives new times to the changed files, and to the unchanged sources that must stay newer.
 func (u *unpacker) renewTimes(parent string) {
-	sources := makefile.Sources(parent, filetime.Overtaken(u.written))
+	sources := makefile.Renewable(parent, filetime.Overtaken(u.written), u.written)
 	changed := slices.DeleteFunc(u.written, func(f filetime.File) bool { return !f.Changed })
 	renewed := slices.Concat(changed, sources)
 	filetime.NewSchedule(renewed).Touch(parent, renewed)

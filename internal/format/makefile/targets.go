@@ -2,11 +2,13 @@
 //
 // In doubt, a file counts as a target. A part of a name that only make could compute matches any
 // text. A build file that this package cannot read, such as a Snakefile, may build every file below
-// its directory. Of make's built-in rules, only those for object files count. Variables that the
-// Makefile sets are taken to have those values.
+// its directory. Variables that the Makefile sets, other than with ?=, are taken to have those values.
 package makefile
 
 import (
+	"cmp"
+	"errors"
+	"io"
 	"path"
 	"slices"
 	"strings"
@@ -15,79 +17,161 @@ import (
 // maxText limits the bytes of all Makefiles of one Targets. Further ones count as unread.
 const maxText = 1 << 20
 
-// maxPatterns limits the time of a match.
-const maxPatterns = 500
+// openCost is the number of bytes that each file counts for in addition, even a missing one.
+const openCost = 256
 
-// anyText stands for any text in a pattern, including slashes.
-const anyText = "*"
+var errTooLarge = errors.New("the Makefiles are too large")
 
-// BuildFiles are the names of the files of programs that build by comparing times.
-var BuildFiles = []string{"Makefile", "makefile", "GNUmakefile", "Snakefile", "build.ninja"}
+// defaultNames are the files that make reads without -f.
+var defaultNames = []string{"Makefile", "makefile", "GNUmakefile"}
 
-// Targets is a set of clean, slash-separated paths. The zero value is empty.
+// builtIn maps the suffix of a target of make's built-in rules to the suffixes of its possible sources.
+var builtIn = map[string][]string{
+	"":   {".c", ".cc", ".cpp", ".C", ".f", ".F", ".s", ".S", ".o", ".sh"},
+	".c": {".y", ".l"},
+}
+
+// Tree has a project's files. Its paths are clean and slash-separated.
+type Tree interface {
+	// Open returns fs.ErrNotExist only if the file is known to be missing.
+	Open(file string) (io.ReadCloser, error)
+	Has(file string) bool
+}
+
+// Targets is what the build files of a Tree say about its files.
 type Targets struct {
-	names map[string]bool
-	// patterns have the parts between their wildcards.
-	patterns [][]string
-	// vague is set if a pattern matches a whole directory.
-	vague bool
+	tree Tree
+	// named has the rules' targets, and needed has their prerequisites.
+	named, needed pathSet
+	// vague has the directories below which any file may be a target.
+	vague map[string]bool
+	// makeDirs has the directories of the Makefiles.
+	makeDirs map[string]bool
+	// opened has the files that were read, including those that a Makefile includes.
+	opened map[string]bool
 	// text counts the bytes that were read.
 	text int
 }
 
-func (t *Targets) add(file, text string) {
-	isMakefile := strings.HasSuffix(strings.ToLower(file), "makefile")
-	if !isMakefile || t.text+len(text) > maxText {
-		t.text = min(maxText, t.text+len(text))
-		t.AddUnread(file)
+// IsBuildFile reports whether a base name belongs to a program that builds by comparing times.
+func IsBuildFile(name string) bool { return isMakefile(name) || isOtherBuildFile(name) }
+
+func isMakefile(name string) bool {
+	return slices.Contains(defaultNames, name) || path.Ext(name) == ".mk" || strings.HasPrefix(name, "Makefile.")
+}
+
+func isOtherBuildFile(name string) bool {
+	return strings.EqualFold(name, "Snakefile") || path.Ext(name) == ".smk" || path.Ext(name) == ".ninja"
+}
+
+// Read returns the targets of some build files.
+func Read(tree Tree, buildFiles []string) *Targets {
+	t := &Targets{tree: tree, named: newPathSet(), needed: newPathSet(),
+		vague: map[string]bool{}, makeDirs: map[string]bool{}, opened: map[string]bool{}}
+	var others []string
+	for _, file := range slices.SortedFunc(slices.Values(buildFiles), topFirst) {
+		dir, name := path.Dir(file), path.Base(file)
+		switch {
+		case slices.Contains(defaultNames, name):
+			t.addMakefile(file, dir)
+		case isMakefile(name):
+			others = append(others, file)
+		case path.Base(dir) == "workflow": // Snakemake's standard layout, in which it runs one level above
+			t.vague[path.Dir(dir)] = true
+		default:
+			t.vague[dir] = true
+		}
+	}
+	for _, file := range others {
+		if !t.opened[file] { // it is for make -f, which can run in any directory
+			t.addMakefile(file, path.Dir(file), path.Join(path.Dir(file), anyText))
+		}
+	}
+	return t
+}
+
+func topFirst(a, b string) int {
+	return cmp.Or(cmp.Compare(strings.Count(a, "/"), strings.Count(b, "/")), cmp.Compare(a, b))
+}
+
+// addMakefile adds the rules of a Makefile, which make may run in any of workDirs.
+func (t *Targets) addMakefile(file string, workDirs ...string) {
+	dir := path.Dir(file)
+	t.makeDirs[dir] = true
+	text, err := t.readText(file)
+	if err != nil {
+		t.vague[dir] = true
 		return
 	}
+	targets, prerequisites := parse(text, func(included string) (string, error) { return t.readText(path.Join(dir, included)) })
+	isVague := false
+	for _, workDir := range workDirs {
+		for _, target := range targets {
+			if matchesAll(target) || !t.named.add(workDir, target) {
+				isVague = true
+			}
+		}
+	}
+	if isVague {
+		t.vague[dir] = true
+	}
+	for _, prerequisite := range prerequisites {
+		if !matchesAll(prerequisite) {
+			t.needed.add(dir, prerequisite)
+		}
+	}
+}
+
+func (t *Targets) readText(file string) (string, error) {
+	t.text += len(file) + openCost
+	if t.text > maxText {
+		return "", errTooLarge
+	}
+	t.opened[file] = true
+	f, err := t.tree.Open(file)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = f.Close() }()
+	text, err := io.ReadAll(io.LimitReader(f, int64(maxText-t.text)+1))
 	t.text += len(text)
-	for _, target := range parse(text) {
-		t.addTarget(path.Dir(file), target)
+	if t.text > maxText {
+		return "", errTooLarge
 	}
-	t.addTarget(path.Dir(file), "*.o") // make has built-in rules for these
+	return string(text), err
 }
 
-// AddUnread adds a build file whose text is not available.
-func (t *Targets) AddUnread(file string) { t.addTarget(path.Dir(file), anyText) }
-
-func (t *Targets) addTarget(dir, target string) {
-	t.vague = t.vague || strings.Trim(target, anyText) == ""
-	target = path.Join(dir, target)
-	for strings.Contains(target, anyText+anyText) {
-		target = strings.ReplaceAll(target, anyText+anyText, anyText)
-	}
-	parts := strings.Split(target, anyText)
-	switch {
-	case len(parts) == 1:
-		if t.names == nil {
-			t.names = map[string]bool{}
-		}
-		t.names[target] = true
-	case len(t.patterns) == maxPatterns:
-		t.patterns[0] = []string{"", ""}
-		t.vague = true
-	case !slices.ContainsFunc(t.patterns, func(known []string) bool { return slices.Equal(known, parts) }):
-		t.patterns = append(t.patterns, parts)
-	}
-}
-
-// Vague reports whether a build file may build every file below its directory.
-func (t *Targets) Vague() bool { return t.vague }
-
-// Match reports whether a build may write the file at a path.
+// Match reports whether a build may write a file.
 func (t *Targets) Match(file string) bool {
-	return t.names[file] || slices.ContainsFunc(t.patterns, func(parts []string) bool { return matches(parts, file) })
+	return t.Names(file) || topmost(file, t.vague) != "" || topmost(file, t.named.names) != "" // a target can be a directory
 }
 
-func matches(parts []string, name string) bool {
-	name, ok := strings.CutPrefix(name, parts[0])
-	for _, part := range parts[1 : len(parts)-1] {
-		if !ok {
-			return false
-		}
-		_, name, ok = strings.Cut(name, part)
+// Names reports whether a rule has a file as its target. Other matches are as likely to be sources.
+func (t *Targets) Names(file string) bool {
+	if t.named.has(file) {
+		return true
 	}
-	return ok && strings.HasSuffix(name, parts[len(parts)-1])
+	if topmost(file, t.makeDirs) == "" {
+		return false
+	}
+	suffix := path.Ext(file)
+	stem := strings.TrimSuffix(file, suffix)
+	return suffix == ".o" || slices.ContainsFunc(builtIn[suffix], func(source string) bool { return t.tree.Has(stem + source) })
+}
+
+// Needs reports whether a rule has a file as a prerequisite. It misses those that only make could compute.
+func (t *Targets) Needs(file string) bool { return t.needed.has(file) }
+
+// NeedsBelow reports whether a rule has a prerequisite whose path starts with a directory.
+func (t *Targets) NeedsBelow(dir string) bool { return t.needed.dirs[dir] }
+
+// topmost returns the highest of dirs that contains a file, or "".
+func topmost(file string, dirs map[string]bool) (top string) {
+	for file != "." && file != "/" {
+		file = path.Dir(file)
+		if dirs[file] {
+			top = file
+		}
+	}
+	return top
 }

@@ -1,12 +1,16 @@
 package makefile
 
 import (
+	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"skerry.internal/internal/base/filetime"
 )
@@ -29,20 +33,32 @@ var makefiles = []struct{ text, targets, sources string }{
 	{"N = a\n$N:\n\ttrue", "a", ""},
 	{"$(foreach n,a b,$(eval $(n):;true))", "a b", ""},
 	{"R = a: ; true\n$(R)", "a", ""},
-	{"include rules.mk", "included", ""},
+	{"include $(shell echo rules.mk)", "included", ""},
+	{"include rules.mk", "included", "in"},
+	{"N = a\ninclude more\n$(N):\n\ttrue", "a b", "in"},
+	{"-include missing.mk .env\nOBJ = x.o\nDEPS = $(OBJ:.o=.d)\n-include $(DEPS) $(wildcard *.d)", "x.o", "x.c"},
+	{"$(addprefix out/,a b) $(addsuffix .png,c):\n\ttrue", "out/a c.png", "in"},
+	{".PHONY: sub\n.PHONY: $(shell echo a)\nsub:\n\ttrue\n$(shell echo a):\n\ttrue", "", "sub/x.csv"},
+	{"\uFEFFa: in\n\ttrue", "a", "in"},
+	{"N = a\r\n$(N): \\\r\n in\r\n\ttrue\r", "a", "in"},
+	{"N = a\nifndef X\n\tN = b\nendif\n$(N):\n\ttrue", "b", "in"},
+	{"FROM_ENV ?= res\n$(FROM_ENV)/a.txt:\n\ttrue", "other/a.txt", "in"},
+	{"ALL = a\nALL += x\n$(ALL): x.c\n\ttrue", "a x", "x.c"},
+	{"N = a\nN = b\nM = $(N)\nout/$(M):\n\ttrue", "out/b", "in"},
+	{"all: x grammar.c", "x grammar.c", "x.c grammar.y in"},
 }
 
 func TestTargetsIncludeWhatMakeBuilds(t *testing.T) {
 	for _, m := range makefiles {
-		dir := t.TempDir()
-		files := map[string]string{"Makefile": m.text + "\n", "rules.mk": "included:\n\ttrue\n", "x.csv": "", "sub/x.csv": "", "x.c": "", "in": "", "d": ""}
+		dir := t.TempDir() + "/p"
+		files := map[string]string{"Makefile": m.text + "\n", "rules.mk": "included:\n\ttrue\n", "x.csv": "", "sub/x.csv": "", "x.c": "", "in": "", "d": "",
+			"more": "N += b\n", "grammar.y": ""}
 		for name, text := range files {
 			write(t, filepath.Join(dir, name), text)
 		}
-		var targets Targets
-		targets.add("p/Makefile", m.text)
+		targets := Read(openDir(t, filepath.Dir(dir)), []string{"p/Makefile"})
 		for name := range strings.FieldsSeq(m.targets) {
-			if out, err := exec.Command("make", "-nC", dir, name).CombinedOutput(); err != nil {
+			if out, err := exec.Command("make", "-nC", dir, "FROM_ENV=other", name).CombinedOutput(); err != nil {
 				t.Errorf("%q: make cannot build %s: %s", m.text, name, out)
 			}
 			if !targets.Match("p/"+name) || targets.Match("q/"+name) {
@@ -54,10 +70,20 @@ func TestTargetsIncludeWhatMakeBuilds(t *testing.T) {
 				t.Errorf("%q: %s is a target", m.text, name)
 			}
 		}
-		if targets.Vague() != (m.sources == "") {
-			t.Errorf("%q: Vague() = %v", m.text, targets.Vague())
+		if targets.Match("p/unknown") != (m.sources == "") {
+			t.Errorf("%q: an unrelated file matches: %v", m.text, targets.Match("p/unknown"))
 		}
 	}
+}
+
+func openDir(t *testing.T, dir string) Dir {
+	t.Helper()
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = root.Close() })
+	return Dir{root}
 }
 
 func write(t *testing.T, file, text string) {
@@ -70,21 +96,81 @@ func write(t *testing.T, file, text string) {
 	}
 }
 
-func TestSourcesLeavesOutWhatAnUnreadFileMayBuild(t *testing.T) {
+func TestOnlyFilesWhoseTimeHidesNoBuildAreRenewable(t *testing.T) {
 	dir := t.TempDir()
-	write(t, dir+"/Makefile", "res/out: in\n")
-	write(t, dir+"/flow/Snakefile", "")
+	write(t, dir+"/Makefile", "res/out site: in\n")
+	write(t, dir+"/other/analysis.mk", "table: in\n")
 	write(t, dir+"/large/Makefile", strings.Repeat("\n", maxText+1))
 	write(t, dir+"/pipe/in", "")
 	if err := syscall.Mkfifo(dir+"/pipe/Makefile", 0o644); err != nil {
 		t.Fatal(err)
 	}
-	var files []filetime.File
-	for name := range strings.FieldsSeq("in res/out res/in flow/deep/in large/in pipe/in") {
-		files = append(files, filetime.File{Path: name})
+	for _, file := range []string{"flow/Snakefile", "layout/workflow/Snakefile", "quiet/Snakefile", "quiet/.snakemake/log", "quiet/copied"} {
+		write(t, filepath.Join(dir, file), "")
 	}
-	if got := Sources(dir, files); len(got) != 2 || got[0].Path != "in" || got[1].Path != "res/in" {
-		t.Errorf("got %v", got)
+	age := func(file string, seconds int64) {
+		if err := os.Chtimes(filepath.Join(dir, file), time.Time{}, time.Unix(seconds, 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	age("quiet/Snakefile", 1)
+	// Each group is asked for separately, so that the large Makefile does not use up the others' limit.
+	for candidates, want := range map[string]string{
+		"in res/out res/in site/page":          "in res/in",
+		"other/in other/table other/sub/table": "other/in",
+		"flow/deep/in layout/in quiet/in":      "quiet/in",
+		"large/in":                             "",
+		"pipe/in":                              "",
+	} {
+		var files []filetime.File
+		for name := range strings.FieldsSeq(candidates) {
+			write(t, filepath.Join(dir, name), "")
+			age(name, 2)
+			files = append(files, filetime.File{Path: name})
+		}
+		var got []string
+		for _, f := range Renewable(dir, files, []filetime.File{{Path: "quiet/copied"}}) {
+			got = append(got, f.Path)
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("of %s: got %q, want %q", candidates, got, want)
+		}
+	}
+}
+
+// oneText is a Tree in which every file has the same text.
+type oneText string
+
+func (text oneText) Open(string) (io.ReadCloser, error) {
+	return io.NopCloser(strings.NewReader(string(text))), nil
+}
+
+func (oneText) Has(string) bool { return false }
+
+func TestASmallMakefileAllocatesLittle(t *testing.T) {
+	var names, nested strings.Builder
+	for i := range 20_000 {
+		fmt.Fprintf(&names, "%x ", i)
+	}
+	nested.WriteString("A0=" + strings.Repeat("x ", 50_000) + "\n")
+	for i := range 18 {
+		fmt.Fprintf(&nested, "A%d=$(A%d)\nA%[1]d=\n", i+1, i)
+	}
+	deep := strings.Repeat(strings.Repeat("d", 250)+"/", 15)
+	for name, text := range map[string]string{
+		"names":       names.String() + ":",
+		"includes":    "include " + names.String(),
+		"directories": strings.Repeat("d/", 50_000) + "x:",
+		"patterns":    "A=" + strings.Repeat("%a ", 2000) + "\n" + strings.Repeat("$(A) ", 15) + ":",
+		"nested":      nested.String() + strings.Repeat("x$(A18) ", 15) + ":",
+	} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		targets := Read(oneText(text+"\nlast:\n"), []string{deep + "Makefile"})
+		runtime.ReadMemStats(&after)
+		if mib := (after.TotalAlloc - before.TotalAlloc) >> 20; mib > 64 || !targets.Match(deep+"last") {
+			t.Errorf("%s: allocated %d MiB; the last target matches: %v", name, mib, targets.Match(deep+"last"))
+		}
 	}
 }
 
@@ -95,9 +181,8 @@ func FuzzTargets(f *testing.F) {
 	}
 	f.Add("A = $(A) $(A) $(A) $(A)\n$(A):")
 	f.Fuzz(func(t *testing.T, text string) {
-		var targets Targets
-		targets.add("Makefile", text+"\n\nlast: in\n")
-		if !targets.Match("last") {
+		targets := Read(oneText(text+"\n\nlast: in\n"), []string{"Makefile"})
+		if !targets.Match("last") && !strings.Contains(text, ".PHONY") {
 			t.Errorf("%q hides the next rule", text)
 		}
 	})
