@@ -3,6 +3,7 @@ package images
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -28,9 +29,14 @@ func (x *Index) Resolve(agent, ref string) string {
 	return cmp.Or(x.resolve(agent, normalized(ref)).GetImageId(), ref)
 }
 
-// CheckReachable refuses an agent's name whose image no connected runner has.
+// CheckReachable refuses an agent's name whose image no connected runner has. It also refuses an
+// image's ID, with which Docker's containers start, if an unreachable runner is known to have that image.
 func (x *Index) CheckReachable(agent, name string) error {
 	id := x.resolve(agent, normalized(name)).GetImageId()
+	isID := id == "" && strings.HasPrefix(name, "sha256:")
+	if isID {
+		id = name
+	}
 	if id == "" || !x.Complete() {
 		return nil
 	}
@@ -38,9 +44,14 @@ func (x *Index) CheckReachable(agent, name string) error {
 	if whole != "" {
 		return nil
 	}
-	if runner := x.absentHolder(agent, id); runner != "" {
+	runner := x.absentHolder(agent, id)
+	isKnown := runner != "" && x.Names.keeps(runner, agent, id)
+	if isID && !isKnown {
+		return nil
+	}
+	if runner != "" {
 		verb := "may be"
-		if x.Names.keeps(runner, agent, id) {
+		if isKnown {
 			verb = "is"
 		}
 		return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "repeat the call when it is up again, or give the name to another image",
