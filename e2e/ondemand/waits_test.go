@@ -130,3 +130,41 @@ func TestI12FailOnFaultCountsWaitsThatLookLikeDeadlines(t *testing.T) {
 	devtest.WantTexts(t, out, "exec 124", "run 124", "code: 124", "none was hit by the cluster", "4 of those may have missed a deadline",
 		"\n  failed ", "\n  removed ", "\n  main ", "\n  build step ", "exit 75")
 }
+
+//skerry:test needs=docker
+func TestI12FailOnFaultCountsDeadlinesThatKillNoCommand(t *testing.T) {
+	t.Parallel()
+	shell := withUnreadableFile(t)
+	devtest.WriteFile(t, shell.Dir+"/task", `slow='timeout -s KILL 3 cat /data/0'
+		await() { until docker exec $1 test -e $2; do sleep 0.2; done; }
+		health() { until [ $(docker inspect -f '{{.State.Health.Status}}' $1) = $2 ]; do sleep 0.2; done; }
+		check='--health-interval 200ms --health-retries 1'
+
+		docker run -d --name abandoned app sleep 1000
+		docker exec abandoned sh -c "$slow; touch /waited; until [ -e /left ]; do sleep 0.1; done" & client=$!
+		await abandoned /waited; kill -KILL $client; wait $client || true
+		docker exec abandoned touch /left
+		until skerry exec list --limit 200 | grep -q 'completed.*sh -c'; do sleep 0.2; done
+
+		docker run -d --name attended app sleep 1000
+		docker exec -i attended sh -c "$slow; true" </dev/null
+
+		docker run -d --name unhealthy $check --health-cmd 'cat /data/0' --health-timeout 3s app sleep 1000
+		health unhealthy unhealthy; docker exec unhealthy true
+
+		docker run -d --name recovered $check --health-cmd 'test -e /up' --health-start-period 1h --health-start-interval 200ms \
+			app sh -c "$slow; touch /up; exec sleep 1000"
+		health recovered healthy
+
+		docker run -d --name init --init app sh -c "$slow; touch /up; exec sleep 1000"
+		until docker cp init:/up up 2>/dev/null; do sleep 0.2; done; docker stop init`)
+	out := shell.Shell(`skerry docker --fail-on-fault -- sh -e task 2>&1 || echo "exit $?"`)
+	devtest.WantTexts(t, out, "none was hit by the cluster", "5 waited long", "3 of those may have missed a deadline", "exit 75")
+	for name, want := range map[string]bool{"abandoned": true, "attended": false, "unhealthy": true, "recovered": false, "init": true} {
+		_, rest, _ := strings.Cut(out, "\n  "+name+" ")
+		line, _, _ := strings.Cut(rest, "\n")
+		if strings.HasSuffix(line, "may have cut it off") != want {
+			t.Errorf("%s: want the deadline %v: %q", name, want, line)
+		}
+	}
+}

@@ -76,12 +76,8 @@ func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspac
 
 // concludeRanks gives a gang the verdict of its first rank that failed, and the suspicions of all ranks.
 func concludeRanks(x *live.Execution, result *skerryv1.Execution) {
-	all := result.Verdict.Suspicions
 	x.Plan.Group.Conclude(result)
-	for _, rank := range result.Ranks {
-		all = append(all, rank.GetVerdict().GetSuspicions()...)
-	}
-	result.Verdict.Suspicions = ending.MergeSuspicions(nil, all...)
+	ending.SuspectRanks(result)
 }
 
 // publish gives readers the fields that finalRecord has set.

@@ -52,6 +52,16 @@ func (r *Reporter) Report(ctx context.Context, instance string, f *Fault) {
 	r.add(ctx, &skerryv1.ReportInstanceFaultRequest{InstanceId: instance}, f)
 }
 
+// ReportAbandoned takes the verdict of a command whose client has left before its end. That is how clients
+// enforce a timeout, so the instance's record gets the command's long waits as missed deadlines.
+func (r *Reporter) ReportAbandoned(ctx context.Context, instance string, v *skerryv1.Verdict) {
+	for _, s := range v.GetSuspicions() {
+		if ending.IsWait(s.Cause) && !s.Deadline {
+			r.add(ctx, &skerryv1.ReportInstanceFaultRequest{InstanceId: instance}, &Fault{Cause: s.Cause, Detail: s.Detail + ", and its client left before its end"})
+		}
+	}
+}
+
 // ReportStart is Report for a start that got no instance.
 func (r *Reporter) ReportStart(ctx context.Context, key string, labels map[string]string, f *Fault) {
 	r.add(ctx, &skerryv1.ReportInstanceFaultRequest{IdempotencyKey: key, Image: labels[ending.LabelImage], Labels: FitLabels(nil, labels)}, f)
@@ -60,6 +70,9 @@ func (r *Reporter) ReportStart(ctx context.Context, key string, labels map[strin
 func (r *Reporter) add(ctx context.Context, req *skerryv1.ReportInstanceFaultRequest, f *Fault) {
 	req.Cause, req.Detail = f.Cause, strings.ToValidUTF8(f.Detail, "?")
 	key := bearer.Of(ctx) + " " + req.InstanceId + req.IdempotencyKey
+	if ending.IsWait(f.Cause) { // it must not hide a later fault
+		key += " " + f.Cause
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {

@@ -1,6 +1,7 @@
 package ending
 
 import (
+	"maps"
 	"slices"
 
 	"skerry.internal/proto/problem"
@@ -17,6 +18,9 @@ const (
 	MemoryKill     = "memory_kill"
 )
 
+// IsWait reports whether a cause is that of a suspicion that has slowed work down.
+func IsWait(cause string) bool { return cause == ImageWait || cause == DiskWait }
+
 // TimeoutExitCode is that of timeout(1) when it has ended its command.
 const TimeoutExitCode = 124
 
@@ -32,14 +36,14 @@ func LooksLikeDeadline(v *skerryv1.Verdict) bool {
 	case skerryv1.VerdictSignaled:
 		return killSignals[v.Signal] != 0
 	case skerryv1.VerdictExited:
-		for _, code := range killSignals {
-			if v.GetExitCode() == code {
-				return true
-			}
-		}
-		return v.GetExitCode() == TimeoutExitCode
+		return ReportsKill(v.GetExitCode()) || v.GetExitCode() == TimeoutExitCode
 	}
 	return v.GetReason() == problem.InstanceNotRunning
+}
+
+// ReportsKill reports whether a shell or an init exits with this code after a timeout's signal has killed its child.
+func ReportsKill(exitCode int32) bool {
+	return slices.Contains(slices.Collect(maps.Values(killSignals)), exitCode)
 }
 
 // Suspicion is what the runner has noticed, before it knows the end of the work. The zero value is none.
@@ -50,6 +54,16 @@ func Suspect(v *skerryv1.Verdict, all ...Suspicion) {
 	for _, s := range all {
 		if s.Detail != "" {
 			v.Suspicions = MergeSuspicions(v.Suspicions, &skerryv1.Suspicion{Cause: s.Cause, Detail: s.Detail, Deadline: mayHaveCutOff(s.Cause, v)})
+		}
+	}
+}
+
+// SuspectRanks annotates a gang's final verdict with the suspicions of its ranks. Only the gang's own end
+// can look like a deadline, because the failure of one rank always stops the others.
+func SuspectRanks(gang *skerryv1.Execution) {
+	for _, rank := range gang.Ranks {
+		for _, s := range rank.GetVerdict().GetSuspicions() {
+			Suspect(gang.Verdict, Suspicion{s.Cause, s.Detail})
 		}
 	}
 }

@@ -514,7 +514,7 @@ type ReportInstanceFaultRequest struct {
 	IdempotencyKey string            `protobuf:"bytes,2,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	Image          string            `protobuf:"bytes,3,opt,name=image,proto3" json:"image,omitempty"`
 	Labels         map[string]string `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// One of the cluster's causes.
+	// One of the cluster's causes. Or "image_wait" or "disk_wait", if a client gave up on a command with that suspicion.
 	Cause string `protobuf:"bytes,5,opt,name=cause,proto3" json:"cause,omitempty"`
 	// It is cut to 1000 bytes.
 	Detail        string `protobuf:"bytes,6,opt,name=detail,proto3" json:"detail,omitempty"`

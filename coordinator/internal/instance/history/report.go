@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/internal/access/auth"
@@ -40,6 +41,9 @@ func (s *Service) ReportInstanceFault(ctx context.Context, req *connect.Request[
 		if current.GetRunner() != "" && !caller.Allows(current.Runner) {
 			return current
 		}
+		if ending.IsWait(q.Cause) {
+			return withMissedDeadline(current, q)
+		}
 		return merge(current, report)
 	})
 	if err := recorder.Flush(ctx); err != nil {
@@ -48,9 +52,21 @@ func (s *Service) ReportInstanceFault(ctx context.Context, req *connect.Request[
 	return connect.NewResponse(&skerryv1.ReportInstanceFaultResponse{}), nil
 }
 
+// withMissedDeadline annotates a record with a wait that a client has given up. It accepts nil.
+func withMissedDeadline(r *record, q *skerryv1.ReportInstanceFaultRequest) *record {
+	if r == nil {
+		return nil
+	}
+	r = proto.CloneOf(r)
+	r.Suspicions = ending.MergeSuspicions(r.Suspicions, &skerryv1.Suspicion{Cause: q.Cause, Detail: instancerecord.Clip(q.Detail), Deadline: true})
+	return r
+}
+
 func checkReport(q *skerryv1.ReportInstanceFaultRequest) error {
 	switch {
-	case !ending.IsFault(q.Cause):
+	case ending.IsWait(q.Cause) && q.InstanceId == "":
+		return problem.Invalid("instanceId", "set it to the instance that has waited", "is empty")
+	case !ending.IsFault(q.Cause) && !ending.IsWait(q.Cause):
 		return problem.Invalid("cause", "use one of "+strings.Join(ending.Faults(), ", "), "%.64q is not a fault of the cluster", q.Cause)
 	case q.InstanceId == "" && q.IdempotencyKey == "":
 		return problem.Invalid("instanceId", "set it, or the idempotencyKey of the start", "is empty")

@@ -19,6 +19,14 @@ func ImageReads(m *Manager, id string, from, to time.Time) ondemand.Report {
 	return ondemand.Examine(x.Record().Launch.Instance.Dir, from, to)
 }
 
+// NoteUnhealthy annotates an instance that has just become unhealthy, if it has waited long for its image since a time.
+// The timeout and the retries of a health check are a deadline.
+func NoteUnhealthy(x *Instance, since time.Time) {
+	if wait := ImageReads(x.m, x.id, since, time.Time{}).LongWait(); wait != "" {
+		x.Note(instancestate.Suspected{{Cause: ending.ImageWait, Detail: wait + " before it became unhealthy", Deadline: true}})
+	}
+}
+
 // noteReads records how long a live instance has waited for its image, and marks it if a read has failed.
 func noteReads(x *Instance) { noteReadsUntil(x, supervisor.Exit{}) }
 

@@ -124,6 +124,7 @@ func (e Ended) apply(t *transition) error {
 	if e.Keep > 0 {
 		s.Expires = t.after(e.Keep)
 	}
+	t.suspectKillBelowInit(e.Main)
 	t.endService(end.Exit, e.Main.GetKind() == skerryv1.VerdictOOMKilled)
 	t.attribute(e.Main)
 	t.Copies.used = t.now

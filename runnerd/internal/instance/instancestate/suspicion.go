@@ -44,6 +44,23 @@ func (CommandEnded) apply(t *transition) error {
 // down without being killed, has passed its health check, or has run beside other commands.
 func (r *Record) StopCutsOff(main *skerryv1.Verdict) bool {
 	killed := main.Signal != ""
-	healthy := r.Status.Health.GetState() == instancerecord.Healthy
-	return killed && !healthy && !r.HadCommand
+	return killed && !r.hasServed()
+}
+
+// hasServed reports whether the main process has passed its health check, or has run beside other commands.
+func (r *Record) hasServed() bool {
+	return r.Status.Health.GetState() == instancerecord.Healthy || r.HadCommand
+}
+
+// suspectKillBelowInit is StopCutsOff for a main process below an init, whose verdict has no signal.
+// The init reports the signal in the run's exit code, which is known only at the run's end. It accepts nil.
+func (t *transition) suspectKillBelowInit(main *skerryv1.Verdict) {
+	end := t.Run.End
+	killed := t.Status.Spec.GetInit() && end.Exit.Main != nil && ending.ReportsKill(int32(end.Exit.Main.Code))
+	if !killed || end.Cause != ending.Requested || t.hasServed() {
+		return
+	}
+	for _, s := range main.GetSuspicions() {
+		t.Status.Suspicions = ending.MergeSuspicions(t.Status.Suspicions, &skerryv1.Suspicion{Cause: s.Cause, Detail: s.Detail, Deadline: true})
+	}
 }

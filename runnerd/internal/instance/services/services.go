@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -129,11 +130,21 @@ func (s service) monitor(ctx context.Context, r *instancestate.Record) {
 		x.Until(ctx, func(now *instancestate.Record) bool { return !now.Checks() || now.Run.Freezes != freezes })
 	}()
 	started := cmp.Or(r.Main.Released, r.Status.Started.AsTime())
+	lastPassed := started
 	for pause.For(ctx, r.Check.Delay(x.Record().Status.Health, time.Since(started))) {
 		age := time.Since(started)
 		result, err := s.processes.Check(ctx, s.run, r.Check)
 		if err == nil && ctx.Err() == nil {
-			err = x.Apply(ctx, instancestate.Checked{Health: r.Check.Next(x.Record().Status.Health, age, result), Freezes: freezes})
+			before := x.Record().Status.Health
+			health := r.Check.Next(before, age, result)
+			if result.Code == 0 {
+				lastPassed = time.Now()
+			}
+			// A client can give up as soon as it sees the new state, so the annotation comes first.
+			if health.State == instancerecord.Unhealthy && before.GetState() != instancerecord.Unhealthy {
+				instances.NoteUnhealthy(x, lastPassed)
+			}
+			err = x.Apply(ctx, instancestate.Checked{Health: health, Freezes: freezes})
 		}
 		if err != nil && ctx.Err() == nil && !errors.Is(err, supervisor.ErrNotRunning) {
 			s.log.WarnContext(ctx, "health check not run or not recorded", "instance", x.ID(), "err", err)

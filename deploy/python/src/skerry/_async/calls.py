@@ -1953,7 +1953,7 @@ class InstanceHistoryService:
 
         instance_id: One of the agent's instances, which may be gone. Empty for a start that got none.
         idempotency_key: Without instance_id: the start's key, which is required, its image and its labels.
-        cause: One of the cluster's causes.
+        cause: One of the cluster's causes. Or "image_wait" or "disk_wait", if a client gave up on a command with that suspicion.
         detail: It is cut to 1000 bytes.
         """
         return await self._link.start(

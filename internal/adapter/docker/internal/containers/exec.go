@@ -183,6 +183,9 @@ func (e *exec) submit(ctx context.Context, r *record, q container.ExecStartReque
 func (e *exec) finish(before *record, conn *streams.Conn, out *streams.Output) int {
 	ctx := e.b.ctx
 	ended, err := conn.Serve(ctx, e.b.t.cfg.API, e.execution, out, conn != nil && e.config.AttachStdin, !e.config.Tty)
+	if err == nil && conn.ClientLeft() {
+		e.b.t.cfg.Faults.ReportAbandoned(ctx, before.Instance, ended.Verdict)
+	}
 	code := codeLost
 	if err == nil {
 		e.pid = int(ended.Pid)

@@ -59,6 +59,9 @@ func (c *Conn) Write(data []byte) (int, error) {
 	return c.conn.Write(data)
 }
 
+// ClientLeft reports whether the client has closed the connection. The end of its input alone does not count. It accepts nil.
+func (c *Conn) ClientLeft() bool { return c != nil && hasHungUp(c.conn) }
+
 // Close ends the output first. A socket that is closed with unread input resets its peer.
 func (c *Conn) Close() {
 	if half, ok := c.conn.(interface{ CloseWrite() error }); ok {

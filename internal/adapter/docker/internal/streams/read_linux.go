@@ -23,3 +23,21 @@ func awaitRead(conn net.Conn) {
 		}
 	}
 }
+
+// hasHungUp reports whether the peer of a Unix socket has closed both directions.
+func hasHungUp(conn net.Conn) (hungUp bool) {
+	socket, ok := conn.(syscall.Conn)
+	if !ok {
+		return false
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return false
+	}
+	_ = raw.Control(func(fd uintptr) { // it fails if this side has closed the connection
+		polled := []unix.PollFd{{Fd: int32(fd)}}
+		_, err := unix.Poll(polled, 0)
+		hungUp = err == nil && polled[0].Revents&unix.POLLHUP != 0
+	})
+	return hungUp
+}
