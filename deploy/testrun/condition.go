@@ -44,7 +44,7 @@ func (t *testCase) runsUnder(name string) bool {
 	return isEndToEnd(t) && !slices.Contains(t.exemptions, name)
 }
 
-// tally counts what a condition has done in one run. Subtests count toward their test.
+// tally counts what a condition has done in one run. Subtests count toward their test, and a skipped test does not count.
 type tally struct {
 	condition string
 	// exempt has been selected but not run. unaffected has run, but the condition had no effect on it.
@@ -67,6 +67,11 @@ func (c *tally) add(r *result) {
 	for _, t := range r.tests[1:] {
 		top, _, _ := strings.Cut(t.name, "/")
 		affected[top] = affected[top] || t.conditionEffect != ""
+	}
+	for _, t := range r.tests[1:] {
+		if t.outcome == "skip" {
+			delete(affected, t.name)
+		}
 	}
 	for _, yes := range affected {
 		if yes {

@@ -25,6 +25,7 @@ func effect(t *testing.T) {
 
 func TestAffected(t *testing.T) { effect(t) }
 func TestInASubtest(t *testing.T) { t.Run("a", effect); t.Run("b", func(*testing.T) {}) }
+func TestSkipped(t *testing.T) { t.Skip("it has a reason") }
 func TestUnaffected(t *testing.T) { t.Attr("other", "yes") }
 
 //skerry:test slow exempt=cold,restarted: it fails
