@@ -37,6 +37,7 @@ type catalog struct {
 	images map[string]map[string]*image // by ID and owner
 	names  map[nameKey]*image
 	ledger ledger
+	memory familyMemory
 	// loans has the state of the incomplete images, by ID.
 	loans map[string]*skerryv1.ImageLoan
 	// feed reports each change of images and names to the coordinator.
@@ -49,7 +50,7 @@ type catalog struct {
 
 func loadCatalog(ctx context.Context, store *cas.Store, holds *holds, usage *usageLog, log *slog.Logger) (*catalog, error) {
 	c := &catalog{store: store, holds: holds, usage: usage, images: map[string]map[string]*image{}, names: map[nameKey]*image{}, ledger: newLedger(),
-		unreadable: map[string]cas.Digest{}, loans: map[string]*skerryv1.ImageLoan{}}
+		memory: newFamilyMemory(), unreadable: map[string]cas.Digest{}, loans: map[string]*skerryv1.ImageLoan{}}
 	pins, err := store.Pinned(ctx)
 	for _, p := range pins {
 		if p.Lease || !strings.HasPrefix(p.Name, pinPrefix) {
@@ -86,6 +87,7 @@ func (c *catalog) index(img *image) (losers []*image) {
 	c.images[img.id][img.Agent] = img
 	c.feed.Changed(img.key())
 	c.ledger.count(img, 1)
+	c.memory.count(img, 1)
 	for text, n := range img.Names {
 		key := img.nameKey(text)
 		other := c.names[key]
@@ -108,6 +110,7 @@ func (c *catalog) unindex(img *image) {
 	}
 	c.feed.Changed(old.key())
 	c.ledger.count(old, -1)
+	c.memory.count(old, -1)
 	for text := range old.Names {
 		if key := old.nameKey(text); c.names[key] == old {
 			delete(c.names, key)

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func TestI10AnUploadIsRefusedBeforeItsLargeFileIsRead(t *testing.T) {
@@ -100,4 +101,39 @@ func TestI10StalledPullsDelayOnlyTheirFamily(t *testing.T) {
 	}
 	release()
 	waittest.Receive(t, "the download that waited", asked)
+}
+
+func TestI10ImagesWithoutNamesCountTowardTheirFamily(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	family := decodelimit.WithCaller(t.Context(), "ann")
+	derive := func(ctx context.Context, agent string, n int) (*skerryv1.Image, error) {
+		config := &skerryv1.ImageConfig{Env: []string{fmt.Sprintf("V=%0100000d", n)}}
+		return f.Tag(ctx, agent, &skerryv1.TagImageRequest{Image: "app", Config: config})
+	}
+	for _, agent := range []string{"ann", "child", "bob"} {
+		f.upload(agent, "app", small(t, "x"))
+	}
+	const fits = 4
+	f.catalog.memory.limit = fits * 100_000
+	var last *skerryv1.Image
+	for n, agent := range [fits]string{"ann", "child", "ann", "child"} {
+		var err error
+		last, err = derive(family, agent, n)
+		must(t, err)
+	}
+	for _, agent := range []string{"ann", "child"} {
+		_, err := derive(family, agent, fits)
+		f.wantProblem(err, problem.LimitExceeded, "images' descriptions")
+		_, err = f.Upload(family, agent, "more", bytes.NewReader(small(t, "y").Archive(t, "")))
+		f.wantProblem(err, problem.LimitExceeded, "images' descriptions")
+	}
+
+	_, err := derive(t.Context(), "bob", 0)
+	must(t, err)
+	_, err = f.Tag(family, "ann", &skerryv1.TagImageRequest{Image: "app", Name: "second"})
+	must(t, err)
+	must(t, f.Delete(family, "child", last.GetId()))
+	_, err = derive(family, "ann", fits)
+	must(t, err)
 }

@@ -81,6 +81,11 @@ func (s *Store) Tag(ctx context.Context, agent string, req *skerryv1.TagImageReq
 			source = ref{id: all[0].id}
 		}
 		img := s.catalog.find(agent, source, j.holder)
+		if isOwn := img != nil && img.Agent == agent; !isOwn || req.GetConfig() != nil {
+			if err := s.AdmitImage(ctx, agent); err != nil {
+				return nil, err
+			}
+		}
 		if img != nil && img.Loan != nil { // a name must keep all of its image
 			if err := s.Borrower.Complete(ctx, img.id); err != nil {
 				return nil, err

@@ -47,6 +47,9 @@ func (v Variant) Upload(ctx context.Context, agent, name string, data io.Reader)
 	if err != nil {
 		return nil, err
 	}
+	if err := s.AdmitImage(ctx, agent); err != nil {
+		return nil, err
+	}
 	turn, err := awaitTurn(ctx, uploads, "data", concurrentUploads+waitingUploads, "uploads of images")
 	if err != nil {
 		return nil, err

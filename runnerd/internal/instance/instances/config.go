@@ -105,6 +105,7 @@ type Records interface {
 
 // Images is a part of imagestore.Store.
 type Images interface {
+	AdmitImage(ctx context.Context, agent string) error
 	Commit(ctx context.Context, agent, parentID string, root layer.Root, name string, config *skerryv1.ImageConfig) (*skerryv1.Image, error)
 	CommitPartial(ctx context.Context, agent, parentID string, root layer.Root, config *skerryv1.ImageConfig) (*skerryv1.StoredImage, error)
 	Finish(ctx context.Context, id string) error

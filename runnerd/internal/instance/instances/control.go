@@ -83,6 +83,9 @@ func (x *Instance) freeze(ctx context.Context) error {
 
 // Snapshot stores the instance's files as an image. config may be nil.
 func (x *Instance) Snapshot(ctx context.Context, name string, config *skerryv1.ImageConfig) (*skerryv1.Image, error) {
+	if err := x.m.cfg.Images.AdmitImage(ctx, x.agent); err != nil {
+		return nil, err
+	}
 	if err := x.m.cfg.Images.Finish(ctx, x.Record().ImageID()); err != nil { // it can run, stop or be deleted meanwhile
 		return nil, err
 	}

@@ -268,6 +268,8 @@ type images struct{ instances.Images }
 
 func (images) Release(string)                       {}
 func (images) StoredBytes() map[string]uint64       { return nil }
+func (images) AdmitImage(context.Context, string) error { return nil }
+
 func (images) Finish(context.Context, string) error { return nil }
 
 func (images) Commit(context.Context, string, string, layer.Root, string, *skerryv1.ImageConfig) (*skerryv1.Image, error) {
