@@ -26,8 +26,8 @@ func (p *planner) intend(s step, result version) {
 	p.record.changes[p.record.key(s.path)] = v
 }
 
-// resolveIntents records the changes that earlier copies have made but not recorded. The other intents
-// stay until the sides agree, because a runner may still commit the upload of a killed client.
+// resolveIntents records the changes that earlier copies have made but not recorded. The other intents of
+// uploads stay until the sides agree, because a runner may still commit the upload of a killed client.
 func (p *planner) resolveIntents(ctx context.Context, local *Local, there *remote, near, far side) error {
 	for at, v := range p.record.entries() {
 		if v.Pending == nil {
@@ -43,8 +43,12 @@ func (p *planner) resolveIntents(ctx context.Context, local *Local, there *remot
 		if err != nil {
 			return err
 		}
-		if made {
+		switch {
+		case made:
 			p.record.adopt(at, v.Pending.Result)
+		case !v.Pending.Upload: // a later edit to the same content must not count as that download
+			v.Pending = nil
+			p.record.adopt(at, v)
 		}
 	}
 	return nil

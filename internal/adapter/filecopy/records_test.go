@@ -217,3 +217,23 @@ func TestOwnWorkIsKeptAlthoughTheWorkspaceHasIt(t *testing.T) {
 		t.Errorf("%s, backups %v", contents(dir), kept)
 	}
 }
+
+func TestAnEditIsNotTakenForAnInterruptedDownload(t *testing.T) {
+	dir, cache := t.TempDir(), t.TempDir()
+	pull := func(r runner) {
+		r.id = "own"
+		s := Sync{Backups: &Backups{Dir: t.TempDir()}, API: serve(t, r), CacheDir: cache}
+		s.Pull(t.Context(), "p", openDir(t, dir))
+	}
+	pull(runner{only: []string{"a"}, content: "old", archive: archiveOf("old", "a")})
+	pull(runner{only: []string{"a"}, dataErr: io.ErrUnexpectedEOF})
+	up := Sync{API: serve(t, runner{id: "own", only: []string{"a"}}), CacheDir: cache}
+	if _, err := up.Push(t.Context(), openDir(t, dir), "p"); err != nil {
+		t.Fatal(err)
+	}
+	writeFiles(t, dir, "new", "a")
+	pull(runner{only: []string{"a"}, content: "fix", archive: archiveOf("fix", "a")})
+	if got := contents(dir); got != "a=new" {
+		t.Errorf("got %s, but both sides have changed the file", got)
+	}
+}
