@@ -50,33 +50,55 @@ func (p *lossyProxy) count(method string) int {
 	return p.calls[method]
 }
 
-//skerry:test needs=docker
-func TestDockerBuildsAndCommitsOutlastARestart(t *testing.T) {
-	t.Parallel()
-	a := devtest.NewApart(t, "", "one")
-	user := userOf(t, a, "one")
+// lossyEndpoint gives each call of a build the error that a restart gives it. Each method must be called before the test ends.
+func lossyEndpoint(t *testing.T, a *devtest.Apart) string {
 	broken := problem.New(connect.CodeUnknown, problem.OutcomeUnknown, "", "the link broke during the call")
 	noRunner := problem.New(connect.CodeUnavailable, problem.NoRunner, "", "no runner that stores images is connected").Retry()
 	refused := problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "", "the runner is not connected")
 	proxy := &lossyProxy{next: proxyTo(a), calls: map[string]int{}, failures: map[string]error{"TagImage": noRunner,
 		"ListInstanceFiles": broken, "WriteInstanceFile": broken, "ChangeInstanceFile": broken, "SnapshotInstance": broken, "DeleteInstance": refused}}
 	server := httptest.NewServer(proxy)
-	t.Cleanup(server.Close)
+	t.Cleanup(func() {
+		server.Close()
+		for method := range proxy.failures {
+			if proxy.count(method) == 1 {
+				t.Errorf("%s was never called", method)
+			}
+		}
+	})
+	return server.URL
+}
 
-	l := dockertest.Listen(t, []string{"SKERRY_ENDPOINT=" + server.URL, "SKERRY_TOKEN=" + user.Token})
-	devtest.WriteFile(t, l.Dir+"/input", "given\n")
-	devtest.WriteFile(t, l.Dir+"/Dockerfile", `FROM busybox:1
+// writeFileSteps writes a context whose build makes each kind of file call.
+func writeFileSteps(t *testing.T, dir string) {
+	devtest.WriteFile(t, dir+"/input", "given\n")
+	devtest.WriteFile(t, dir+"/Dockerfile", `FROM busybox:1
 COPY input /copied
 RUN --mount=type=cache,target=/c --mount=type=bind,source=input,target=/copied echo ran >>/c/log; cat /c/log /copied >/result
 `)
+}
+
+func TestBuildsOutlastARestart(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "", "one")
+	user := userOf(t, a, "one")
+	writeFileSteps(t, user.Dir)
+	user.Shell("SKERRY_ENDPOINT=" + lossyEndpoint(t, a) + " skerry image build -t built .")
+	if got := user.Shell("skerry run --image built -- cat /result /copied"); strings.TrimSpace(got) != "ran\ngiven\ngiven" {
+		t.Errorf("the image has %q", got)
+	}
+}
+
+//skerry:test needs=docker
+func TestDockerBuildsAndCommitsOutlastARestart(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "", "one")
+	user := userOf(t, a, "one")
+	l := dockertest.Listen(t, []string{"SKERRY_ENDPOINT=" + lossyEndpoint(t, a), "SKERRY_TOKEN=" + user.Token})
+	writeFileSteps(t, l.Dir)
 	l.Expect(`docker build -t built . >log 2>&1 || cat log; echo "warnings $(grep -c 'stays until\|until it is deleted' log)"
 		docker create --name box built true >/dev/null; docker commit box committed >/dev/null
 		docker run committed cat /result /copied`, "warnings 0\nran\ngiven\ngiven\n")
-	for method := range proxy.failures {
-		if proxy.count(method) == 1 {
-			t.Errorf("%s was never called", method)
-		}
-	}
 }
 
 //skerry:test needs=docker exempt=restarted: it restarts a runner itself, while its proxy holds a call

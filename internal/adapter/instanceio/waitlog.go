@@ -85,7 +85,13 @@ type Wait struct {
 
 type waitKey struct{}
 
-// WaitOf returns nil for a context that is not a listener's request.
+// ReportWaits returns a context whose calls pass report the reason of a long wait, until stop is called.
+func ReportWaits(ctx context.Context, report func(reason string)) (_ context.Context, stop func()) {
+	wait := &Wait{report: func(_, reason string) { report(reason) }}
+	return wait.Apply(ctx), wait.close
+}
+
+// WaitOf returns nil for a context whose waits nobody reports.
 func WaitOf(ctx context.Context) *Wait {
 	w, _ := ctx.Value(waitKey{}).(*Wait)
 	return w

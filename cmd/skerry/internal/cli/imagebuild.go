@@ -18,6 +18,7 @@ import (
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/imagebuild/dockerfile"
+	"skerry.internal/internal/adapter/instanceio"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -46,6 +47,9 @@ func imageBuild(a *app) *cobra.Command {
 			}
 			b.record = imagebuild.NewRecord(imagebuild.Records(c))
 			b.builder.API, b.builder.Output, b.builder.Report = c, io.MultiWriter(b, b.record), b.report
+			// An endpoint that does not respond from the start may be the wrong one, so the build then fails without waiting.
+			_, err := c.Images.ListImages(cmd.Context(), connect.NewRequest(&skerryv1.ListImagesRequest{Limit: 1}))
+			b.builder.Patient = err == nil || connect.IsWireError(err)
 			return b.run(cmd.Context(), args[0])
 		}),
 	}
@@ -136,6 +140,8 @@ func (b *imageBuilder) run(ctx context.Context, dir string) error {
 }
 
 func (b *imageBuilder) build(ctx context.Context, file *dockerfile.File, o dockerfile.Options) (*skerryv1.Image, error) {
+	ctx, stop := instanceio.ReportWaits(ctx, func(reason string) { _, _ = fmt.Fprintf(b.app.stderr, "skerry: %s\n", display.OneLine(reason)) })
+	defer stop()
 	stage, err := file.Build(ctx, &b.builder, o)
 	b.endLine()
 	if err != nil {

@@ -146,7 +146,7 @@ func (s *server) parent(ctx context.Context, c recipe) (*protocol.Template, erro
 
 func (s *server) builder(output *imagebuild.Log) *imagebuild.Builder {
 	return &imagebuild.Builder{API: s.api, Output: output, Report: output.Info, Network: s.cfg.Network, Runner: s.cfg.Runner, Lease: buildrecord.Lease,
-		Labels: instanceio.RunLabels(s.cfg.Run)}
+		Labels: instanceio.RunLabels(s.cfg.Run), Patient: true}
 }
 
 func (s *server) stepsOf(agent string) *imagebuild.Steps {
