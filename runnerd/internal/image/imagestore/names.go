@@ -81,7 +81,8 @@ func (s *Store) Tag(ctx context.Context, agent string, req *skerryv1.TagImageReq
 			source = ref{id: all[0].id}
 		}
 		img := s.catalog.find(agent, source, j.holder)
-		if isOwn := img != nil && img.Agent == agent; !isOwn || req.GetConfig() != nil {
+		onlyRenames := img != nil && img.Agent == agent && req.GetConfig() == nil
+		if !onlyRenames {
 			if err := s.AdmitImage(ctx, agent); err != nil {
 				return nil, err
 			}

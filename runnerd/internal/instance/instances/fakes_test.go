@@ -266,8 +266,8 @@ func (d disk) Activity() func(int) time.Duration {
 
 type images struct{ instances.Images }
 
-func (images) Release(string)                       {}
-func (images) StoredBytes() map[string]uint64       { return nil }
+func (images) Release(string)                           {}
+func (images) StoredBytes() map[string]uint64           { return nil }
 func (images) AdmitImage(context.Context, string) error { return nil }
 
 func (images) Finish(context.Context, string) error { return nil }
