@@ -141,7 +141,7 @@ func (g generator) scalar(f protoreflect.FieldDescriptor) protoreflect.Value {
 		return protoreflect.ValueOf(pick[uint32](g, 0, 1, 2, 3))
 	case protoreflect.Int32Kind:
 		return protoreflect.ValueOf(pick[int32](g, 0, 1))
-	case protoreflect.Uint64Kind:
+	case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
 		return protoreflect.ValueOf(pick[uint64](g, 1, 1, 1, 2, 2, 3, 5, 0))
 	case protoreflect.DoubleKind:
 		return protoreflect.ValueOf(pick(g, 0.1, 2.5))

@@ -83,6 +83,11 @@ func (p processor) setRunnerState(cmd *raftlogv1.Command, op *raftlogv1.SetRunne
 		runner.Holdings = proto.CloneOf(op.GetHoldings())
 		p.put(tableRunners, runner)
 	}
+	if op.Chips != nil {
+		runner = proto.CloneOf(runner)
+		runner.Chips = new(op.GetChips())
+		p.put(tableRunners, runner)
+	}
 	return &raftlogv1.Answer{Result: &raftlogv1.Answer_Runner{Runner: runner}}
 }
 

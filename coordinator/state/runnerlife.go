@@ -25,7 +25,11 @@ func (p processor) scheduleRunner(_ *raftlogv1.Command, op *raftlogv1.ScheduleRu
 	default:
 		return refuse(problem.InvalidArgument, "schedule", "unknown schedule %q", op.GetSchedule())
 	}
-	stale := op.GetDrainId() != "" && (now != skerryv1.RunnerDraining || runner.GetDrain().GetId() != op.GetDrainId())
+	expected := skerryv1.RunnerDraining
+	if op.GetAfterDrain() {
+		expected = skerryv1.RunnerDrained
+	}
+	stale := op.GetDrainId() != "" && (now != expected || runner.GetDrain().GetId() != op.GetDrainId())
 	if stale || (op.GetSchedule() == skerryv1.RunnerCordoned && draining) {
 		return &raftlogv1.Answer{Result: &raftlogv1.Answer_Runner{Runner: runner}}
 	}

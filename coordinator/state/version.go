@@ -9,7 +9,7 @@ import (
 )
 
 // HighestCommand is the highest command version that this program can apply.
-const HighestCommand = 12
+const HighestCommand = 13
 
 // Versions of the cluster from which on commands mean more than before.
 const (
@@ -55,6 +55,9 @@ const (
 	chainVersion = 12
 	// backupVersion has workspaces that continue from a backup.
 	backupVersion = 12
+	// downRunnerVersion records the chips and groups of runners that are down, and amends drains that have ended.
+	// From this version on, no leader sends a start to a runner that is recorded as down.
+	downRunnerVersion = 13
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -62,6 +65,9 @@ const (
 // whoever is a member of one knows them: they are needed to raise the version.
 func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	// These fields are newer than their commands.
+	if describesDownRunner(cmd.GetSetRunnerState()) || cmd.GetScheduleRunner().GetAfterDrain() {
+		return downRunnerVersion
+	}
 	if cmd.GetChangeRecipe().GetWithChain() || len(cmd.GetForkAgent().GetRerun().GetProgress()) > 0 {
 		return chainVersion
 	}
@@ -103,6 +109,16 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	}
 	return HighestCommand
 }
+
+func describesDownRunner(op *raftlogv1.SetRunnerState) bool {
+	hasGroups := slices.ContainsFunc(op.GetHoldings().GetAgents(), func(h *raftlogv1.Holding) bool {
+		return h.GetGroupsKnown() || len(h.GetGroupHashes()) > 0
+	})
+	return hasGroups || op != nil && op.Chips != nil
+}
+
+// DescribesDownRunners reports whether the cluster has downRunnerVersion.
+func (r Reader) DescribesDownRunners() bool { return r.ActiveVersion() >= downRunnerVersion }
 
 // ActiveVersion is the highest version of commands that all voters can apply.
 func (r Reader) ActiveVersion() uint32 { return max(1, r.Cluster().GetCommandVersion()) }

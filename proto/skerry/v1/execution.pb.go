@@ -126,8 +126,10 @@ type RunOptions struct {
 	RecordEnv []string `protobuf:"bytes,52,rep,name=record_env,json=recordEnv,proto3" json:"record_env,omitempty"`
 	// Mount all volumes read-only, also writable ones.
 	ReadOnlyVolumes bool `protobuf:"varint,53,opt,name=read_only_volumes,json=readOnlyVolumes,proto3" json:"read_only_volumes,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Nobody waits for the result of this command in an instance. A requested stop is then no deadline, unless a read of the image waits.
+	Detached      bool `protobuf:"varint,54,opt,name=detached,proto3" json:"detached,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RunOptions) Reset() {
@@ -415,6 +417,13 @@ func (x *RunOptions) GetRecordEnv() []string {
 func (x *RunOptions) GetReadOnlyVolumes() bool {
 	if x != nil {
 		return x.ReadOnlyVolumes
+	}
+	return false
+}
+
+func (x *RunOptions) GetDetached() bool {
+	if x != nil {
+		return x.Detached
 	}
 	return false
 }
@@ -3445,7 +3454,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xc5\x19\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xe9\x19\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -3494,7 +3503,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x0fwait_for_reader\x183 \x01(\bBe\xea\x84\x1ca\x1a_slow the command down instead of dropping unread output (default: if standard output is a file)R\rwaitForReader\x12\x8a\x01\n" +
 	"\n" +
 	"record_env\x184 \x03(\tBk\xea\x84\x1cg\b\x06\x1acname of an --env variable that is not secret: keep its value in the record, for reruns (repeatable)R\trecordEnv\x122\n" +
-	"\x11read_only_volumes\x185 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\x0freadOnlyVolumes\x1a6\n" +
+	"\x11read_only_volumes\x185 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\x0freadOnlyVolumes\x12\"\n" +
+	"\bdetached\x186 \x01(\bB\x06\xea\x84\x1c\x02\b\tR\bdetached\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +

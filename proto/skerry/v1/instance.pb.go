@@ -119,9 +119,11 @@ type InstanceSpec struct {
 	// claims them; see HostPortService. It needs the permission "host-ports".
 	HostPorts []uint32 `protobuf:"varint,75,rep,packed,name=host_ports,json=hostPorts,proto3" json:"host_ports,omitempty"`
 	// The image's platform, such as "linux/amd64". Empty: one that a runner has natively, or else one that it emulates.
-	Platform      string `protobuf:"bytes,60,opt,name=platform,proto3" json:"platform,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Platform string `protobuf:"bytes,60,opt,name=platform,proto3" json:"platform,omitempty"`
+	// After a stop, keep the instance only for timeout_s, which UpdateInstance can renew, and then delete it.
+	TimeoutWhileStopped bool `protobuf:"varint,76,opt,name=timeout_while_stopped,json=timeoutWhileStopped,proto3" json:"timeout_while_stopped,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *InstanceSpec) Reset() {
@@ -460,6 +462,13 @@ func (x *InstanceSpec) GetPlatform() string {
 		return x.Platform
 	}
 	return ""
+}
+
+func (x *InstanceSpec) GetTimeoutWhileStopped() bool {
+	if x != nil {
+		return x.TimeoutWhileStopped
+	}
+	return false
 }
 
 // Ulimit is a resource limit, in the units of setrlimit(2).
@@ -4117,7 +4126,7 @@ var File_skerry_v1_instance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xf4\r\n" +
+	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xb0\x0e\n" +
 	"\fInstanceSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.skerry.v1.InstanceSpec.LabelsEntryR\x06labels\x12\x1b\n" +
@@ -4167,7 +4176,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\rmax_processes\x184 \x01(\rB\x06\xea\x84\x1c\x02\b\aR\fmaxProcesses\x12%\n" +
 	"\n" +
 	"host_ports\x18K \x03(\rB\x06\xea\x84\x1c\x02\b\aR\thostPorts\x12\"\n" +
-	"\bplatform\x18< \x01(\tB\x06\xea\x84\x1c\x02\b\aR\bplatform\x1a9\n" +
+	"\bplatform\x18< \x01(\tB\x06\xea\x84\x1c\x02\b\aR\bplatform\x12:\n" +
+	"\x15timeout_while_stopped\x18L \x01(\bB\x06\xea\x84\x1c\x02\b\tR\x13timeoutWhileStopped\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a6\n" +

@@ -280,10 +280,12 @@ func (x *ListStoredImagesResponse) GetPullWaitingFor() string {
 type CopyImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The image's owner. Empty for an image from a registry.
-	Agent         string      `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
-	Id            string      `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	Tree          string      `protobuf:"bytes,3,opt,name=tree,proto3" json:"tree,omitempty"`
-	Source        *PullSource `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
+	Agent  string      `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	Id     string      `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Tree   string      `protobuf:"bytes,3,opt,name=tree,proto3" json:"tree,omitempty"`
+	Source *PullSource `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
+	// The owner has asked for this copy, so the limit on its family's images applies.
+	Requested     bool `protobuf:"varint,5,opt,name=requested,proto3" json:"requested,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -344,6 +346,13 @@ func (x *CopyImageRequest) GetSource() *PullSource {
 		return x.Source
 	}
 	return nil
+}
+
+func (x *CopyImageRequest) GetRequested() bool {
+	if x != nil {
+		return x.Requested
+	}
+	return false
 }
 
 type CopyImageResponse struct {
@@ -425,12 +434,13 @@ const file_skerry_v1_runnerimage_proto_rawDesc = "" +
 	"\aallowed\x18\x03 \x01(\bR\aallowed\x12\"\n" +
 	"\farchitecture\x18\x04 \x01(\tR\farchitecture\x12*\n" +
 	"\x04peer\x18\x05 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\x12(\n" +
-	"\x10pull_waiting_for\x18\x06 \x01(\tR\x0epullWaitingFor\"{\n" +
+	"\x10pull_waiting_for\x18\x06 \x01(\tR\x0epullWaitingFor\"\xa1\x01\n" +
 	"\x10CopyImageRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
 	"\x04tree\x18\x03 \x01(\tR\x04tree\x12-\n" +
-	"\x06source\x18\x04 \x01(\v2\x15.skerry.v1.PullSourceR\x06source\"Q\n" +
+	"\x06source\x18\x04 \x01(\v2\x15.skerry.v1.PullSourceR\x06source\x12$\n" +
+	"\trequested\x18\x05 \x01(\bB\x06\xea\x84\x1c\x02\b\tR\trequested\"Q\n" +
 	"\x11CopyImageResponse\x12&\n" +
 	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\x12\x14\n" +
 	"\x05route\x18\x02 \x01(\tR\x05route2\xba\x01\n" +

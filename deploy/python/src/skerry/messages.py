@@ -1586,6 +1586,9 @@ class RunOptions(Message):
     read_only_volumes: bool = False
     """Mount all volumes read-only, also writable ones."""
 
+    detached: bool = False
+    """Nobody waits for the result of this command in an instance. A requested stop is then no deadline, unless a read of the image waits."""
+
 
 class RunCommandResponse(Message):
     """RunCommandResponse."""
@@ -2958,6 +2961,9 @@ class InstanceSpec(Message):
 
     platform: str = ""
     """The image's platform, such as "linux/amd64". Empty: one that a runner has natively, or else one that it emulates."""
+
+    timeout_while_stopped: bool = False
+    """After a stop, keep the instance only for timeout_s, which UpdateInstance can renew, and then delete it."""
 
 
 class InstanceHealth(Message):

@@ -1434,7 +1434,9 @@ type SetRunnerState struct {
 	// "up" or "down".
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	// As in Runner. Since version 8.
-	Holdings      *Holdings `protobuf:"bytes,3,opt,name=holdings,proto3" json:"holdings,omitempty"`
+	Holdings *Holdings `protobuf:"bytes,3,opt,name=holdings,proto3" json:"holdings,omitempty"`
+	// If set, it replaces the runner's, even if the state does not change. Since version 13.
+	Chips         *uint32 `protobuf:"varint,4,opt,name=chips,proto3,oneof" json:"chips,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1488,6 +1490,13 @@ func (x *SetRunnerState) GetHoldings() *Holdings {
 		return x.Holdings
 	}
 	return nil
+}
+
+func (x *SetRunnerState) GetChips() uint32 {
+	if x != nil && x.Chips != nil {
+		return *x.Chips
+	}
+	return 0
 }
 
 type CreateToken struct {
@@ -2414,7 +2423,9 @@ type ScheduleRunner struct {
 	Reason   string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	Drain    *Drain `protobuf:"bytes,4,opt,name=drain,proto3" json:"drain,omitempty"`
 	// When set, do nothing unless the drain of this id is still under way.
-	DrainId       string `protobuf:"bytes,5,opt,name=drain_id,json=drainId,proto3" json:"drain_id,omitempty"`
+	DrainId string `protobuf:"bytes,5,opt,name=drain_id,json=drainId,proto3" json:"drain_id,omitempty"`
+	// The drain of drain_id must have ended instead. Since version 13.
+	AfterDrain    bool `protobuf:"varint,6,opt,name=after_drain,json=afterDrain,proto3" json:"after_drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2482,6 +2493,13 @@ func (x *ScheduleRunner) GetDrainId() string {
 		return x.DrainId
 	}
 	return ""
+}
+
+func (x *ScheduleRunner) GetAfterDrain() bool {
+	if x != nil {
+		return x.AfterDrain
+	}
+	return false
 }
 
 type RemoveRunner struct {
@@ -5076,6 +5094,8 @@ type Runner struct {
 	UsageCursor []byte `protobuf:"bytes,220,opt,name=usage_cursor,json=usageCursor,proto3" json:"usage_cursor,omitempty"`
 	// What it had when it went down, if the leader knew that. Since version 8.
 	Holdings *Holdings `protobuf:"bytes,280,opt,name=holdings,proto3" json:"holdings,omitempty"`
+	// How many chips it last reported, including those that are out of service. Unset: unknown. Since version 13.
+	Chips *uint32 `protobuf:"varint,281,opt,name=chips,proto3,oneof" json:"chips,omitempty"`
 	// Since version 6.
 	StorageOnly   bool `protobuf:"varint,260,opt,name=storage_only,json=storageOnly,proto3" json:"storage_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -5222,6 +5242,13 @@ func (x *Runner) GetHoldings() *Holdings {
 		return x.Holdings
 	}
 	return nil
+}
+
+func (x *Runner) GetChips() uint32 {
+	if x != nil && x.Chips != nil {
+		return *x.Chips
+	}
+	return 0
 }
 
 func (x *Runner) GetStorageOnly() bool {
@@ -9330,8 +9357,11 @@ type Holding struct {
 	InstanceIds []string `protobuf:"bytes,4,rep,name=instance_ids,json=instanceIds,proto3" json:"instance_ids,omitempty"`
 	ImageNames  []string `protobuf:"bytes,5,rep,name=image_names,json=imageNames,proto3" json:"image_names,omitempty"`
 	// Named volumes, and a few of their names.
-	Volumes       uint32   `protobuf:"varint,6,opt,name=volumes,proto3" json:"volumes,omitempty"`
-	VolumeNames   []string `protobuf:"bytes,7,rep,name=volume_names,json=volumeNames,proto3" json:"volume_names,omitempty"`
+	Volumes     uint32   `protobuf:"varint,6,opt,name=volumes,proto3" json:"volumes,omitempty"`
+	VolumeNames []string `protobuf:"bytes,7,rep,name=volume_names,json=volumeNames,proto3" json:"volume_names,omitempty"`
+	// If groups_known is set, group_hashes has the 64-bit FNV-1a hash of the name of each group. Since version 13.
+	GroupsKnown   bool     `protobuf:"varint,8,opt,name=groups_known,json=groupsKnown,proto3" json:"groups_known,omitempty"`
+	GroupHashes   []uint64 `protobuf:"fixed64,9,rep,packed,name=group_hashes,json=groupHashes,proto3" json:"group_hashes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9411,6 +9441,20 @@ func (x *Holding) GetVolumes() uint32 {
 func (x *Holding) GetVolumeNames() []string {
 	if x != nil {
 		return x.VolumeNames
+	}
+	return nil
+}
+
+func (x *Holding) GetGroupsKnown() bool {
+	if x != nil {
+		return x.GroupsKnown
+	}
+	return false
+}
+
+func (x *Holding) GetGroupHashes() []uint64 {
+	if x != nil {
+		return x.GroupHashes
 	}
 	return nil
 }
@@ -9527,11 +9571,13 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\fstorage_only\x18\x84\x02 \x01(\bR\vstorageOnly\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"s\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x98\x01\n" +
 	"\x0eSetRunnerState\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x127\n" +
-	"\bholdings\x18\x03 \x01(\v2\x1b.skerry.raftlog.v1.HoldingsR\bholdings\"=\n" +
+	"\bholdings\x18\x03 \x01(\v2\x1b.skerry.raftlog.v1.HoldingsR\bholdings\x12\x19\n" +
+	"\x05chips\x18\x04 \x01(\rH\x00R\x05chips\x88\x01\x01B\b\n" +
+	"\x06_chips\"=\n" +
 	"\vCreateToken\x12.\n" +
 	"\x05token\x18\x01 \x01(\v2\x18.skerry.raftlog.v1.TokenR\x05token\"\x1d\n" +
 	"\vRevokeToken\x12\x0e\n" +
@@ -9592,13 +9638,15 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05rerun\x18\x04 \x01(\v2\x18.skerry.raftlog.v1.RerunR\x05rerun\x1aD\n" +
 	"\x16EnvironmentCopiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa3\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc4\x01\n" +
 	"\x0eScheduleRunner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bschedule\x18\x02 \x01(\tR\bschedule\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12.\n" +
 	"\x05drain\x18\x04 \x01(\v2\x18.skerry.raftlog.v1.DrainR\x05drain\x12\x19\n" +
-	"\bdrain_id\x18\x05 \x01(\tR\adrainId\"8\n" +
+	"\bdrain_id\x18\x05 \x01(\tR\adrainId\x12\x1f\n" +
+	"\vafter_drain\x18\x06 \x01(\bR\n" +
+	"afterDrain\"8\n" +
 	"\fRemoveRunner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"=\n" +
@@ -9818,7 +9866,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\a \x01(\fR\x03key\x122\n" +
-	"\x06denied\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x06denied\"\x82\x05\n" +
+	"\x06denied\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x06denied\"\xa8\x05\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -9835,11 +9883,13 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\aend_seq\x18\x18 \x01(\x04R\x06endSeq\x12\x19\n" +
 	"\bstore_id\x18\x19 \x01(\tR\astoreId\x12\"\n" +
 	"\fusage_cursor\x18\xdc\x01 \x01(\fR\vusageCursor\x128\n" +
-	"\bholdings\x18\x98\x02 \x01(\v2\x1b.skerry.raftlog.v1.HoldingsR\bholdings\x12\"\n" +
+	"\bholdings\x18\x98\x02 \x01(\v2\x1b.skerry.raftlog.v1.HoldingsR\bholdings\x12\x1a\n" +
+	"\x05chips\x18\x99\x02 \x01(\rH\x00R\x05chips\x88\x01\x01\x12\"\n" +
 	"\fstorage_only\x18\x84\x02 \x01(\bR\vstorageOnly\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x91\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\b\n" +
+	"\x06_chips\"\x91\x01\n" +
 	"\vRecordUsage\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x1f\n" +
 	"\vfrom_cursor\x18\x02 \x01(\fR\n" +
@@ -10188,7 +10238,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bimported\x18\x03 \x03(\v2\x1c.skerry.raftlog.v1.ImageNameR\bimported\x126\n" +
 	"\aexpired\x18\x04 \x03(\v2\x1c.skerry.raftlog.v1.ImageNameR\aexpired\">\n" +
 	"\bHoldings\x122\n" +
-	"\x06agents\x18\x01 \x03(\v2\x1a.skerry.raftlog.v1.HoldingR\x06agents\"\xd6\x01\n" +
+	"\x06agents\x18\x01 \x03(\v2\x1a.skerry.raftlog.v1.HoldingR\x06agents\"\x9c\x02\n" +
 	"\aHolding\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\tinstances\x18\x02 \x01(\rR\tinstances\x12\x16\n" +
@@ -10197,7 +10247,9 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\vimage_names\x18\x05 \x03(\tR\n" +
 	"imageNames\x12\x18\n" +
 	"\avolumes\x18\x06 \x01(\rR\avolumes\x12!\n" +
-	"\fvolume_names\x18\a \x03(\tR\vvolumeNamesB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
+	"\fvolume_names\x18\a \x03(\tR\vvolumeNames\x12!\n" +
+	"\fgroups_known\x18\b \x01(\bR\vgroupsKnown\x12!\n" +
+	"\fgroup_hashes\x18\t \x03(\x06R\vgroupHashesB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
 
 var (
 	file_skerry_raftlog_v1_raftlog_proto_rawDescOnce sync.Once
@@ -10598,6 +10650,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_ChangeImageNames)(nil),
 		(*Command_AdvanceRerun)(nil),
 	}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[7].OneofWrappers = []any{}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[47].OneofWrappers = []any{
 		(*ChangeRecipe_Keep)(nil),
 		(*ChangeRecipe_Missing)(nil),
@@ -10605,6 +10658,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*ChangeRecipe_Release)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[52].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[58].OneofWrappers = []any{}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[81].OneofWrappers = []any{
 		(*Answer_Failure)(nil),
 		(*Answer_Runner)(nil),
