@@ -140,18 +140,19 @@ func (s *Placer) placeAgent(view state.Reader, id auth.Identity, w Request) (str
 		return "", w.needs.Check(w.prefix, runners[slices.IndexFunc(runners, func(r fit.Runner) bool { return r.Name == name })])
 	}
 	rejected := checks.Place(runners, req).Rejected
-	lasting := s.isLasting(rejected, req)
+	lasting := s.isLasting(view, rejected, req)
 	refusal := noneEligible(rejected)
 	refusal.Retryable = !lasting
 	return "", refusal
 }
 
-// isLasting reports whether some runner executes, and all that do lack labels or chips whatever their state.
-func (s *Placer) isLasting(rejected []fit.Rejection, req fit.Request) (lasting bool) {
+// isLasting reports whether some connected runner executes, and all that execute lack labels or chips whatever their state.
+func (s *Placer) isLasting(view state.Reader, rejected []fit.Rejection, req fit.Request) (lasting bool) {
 	for _, why := range rejected {
-		switch l := s.Links.Get(why.Runner); {
-		case why.Reason == fit.OutOfScope, why.Reason == fit.Storage:
-		case why.Reason == fit.Label, why.Reason == fit.NPU && l != nil && l.LacksChips(req.NPU):
+		lacksChips := links.LacksChips(view.Runner(why.Runner), s.Links.Get(why.Runner), req.NPU)
+		switch {
+		case why.Reason == fit.OutOfScope, why.Reason == fit.Storage, why.Reason == fit.Down && lacksChips:
+		case why.Reason == fit.Label, why.Reason == fit.NPU && lacksChips:
 			lasting = true
 		default:
 			return false

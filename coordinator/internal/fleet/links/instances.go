@@ -32,6 +32,8 @@ const (
 	chainLevel = 8
 	// endedLevel is the one from which it lists all agents' ended executions.
 	endedLevel = 7
+	// copyLimitLevel is the one from which it limits the copies of images that their owners request.
+	copyLimitLevel = 9
 	// reportLag is how long a runner's report may take to include a new instance.
 	reportLag = 3 * time.Second
 )
@@ -59,6 +61,9 @@ func (l *Link) KnowsChains() bool { return l.APILevel >= chainLevel }
 
 // ListsEnded reports whether the runner lists all agents' ended executions. An older one returns none.
 func (l *Link) ListsEnded() bool { return l.APILevel >= endedLevel }
+
+// LimitsCopies reports whether the runner knows CopyImageRequest.Requested.
+func (l *Link) LimitsCopies() bool { return l.APILevel >= copyLimitLevel }
 
 // KnowsBuilds reports whether the runner serves BuildService.
 func (l *Link) KnowsBuilds() bool { return l.APILevel >= buildLevel }
@@ -92,8 +97,9 @@ type Census struct {
 	// guests have, or had, instances there, and so may have executions without a workspace.
 	guests map[string]bool
 	starts []*start
-	// newVolumes has when each was added.
+	// newVolumes and newGroups have when each was added.
 	newVolumes map[agentVolume]time.Time
+	newGroups  map[agentGroup]time.Time
 	// ended is when an instance may last have ended.
 	ended time.Time
 	// started is when it last took a start.
@@ -124,6 +130,7 @@ func (c *Census) Take(report *skerryv1.InstanceReport) {
 	}
 	c.report = report
 	c.dropReportedVolumes()
+	c.dropReportedGroups()
 }
 
 // Report returns the last report, which the caller must not change.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/input"
@@ -178,12 +179,12 @@ func (a *Acceptor) runLink(ctx context.Context, l *links.Link) error {
 	if !a.Links.Add(l) {
 		return rpcerr.NotLeader("this coordinator stopped leading while the runner connected")
 	}
-	defer a.Links.Remove(l, a.Grace, func() { a.MarkDown(l.Name) })
+	defer a.Links.Remove(l, a.Grace, func() { a.markDown(l.Name, l.Chips()) })
 	startImages()
 	if view := a.Store.Read(); view.Runner(l.Name).GetState() == skerryv1.RunnerUp {
 		a.Events.Add(view, l.Name, "reconnected", "")
 	}
-	if err := a.commitRunnerState(ctx, l.Name, skerryv1.RunnerUp); err != nil {
+	if err := a.commitRunnerState(ctx, l.Name, skerryv1.RunnerUp, l.Chips()); err != nil {
 		return fmt.Errorf("mark runner up: %w", err)
 	}
 	a.Logger.InfoContext(ctx, "runner up", "runner", l.Name, "number", l.Number)
@@ -191,7 +192,7 @@ func (a *Acceptor) runLink(ctx context.Context, l *links.Link) error {
 	err = a.follow(ctx, l)
 	stopImages()
 	a.Events.Add(a.Store.Read(), l.Name, "disconnected", departure(err))
-	a.Links.Remove(l, a.Grace, func() { a.MarkDown(l.Name) })
+	a.Links.Remove(l, a.Grace, func() { a.markDown(l.Name, l.Chips()) })
 	// The runner may be stopping in order: its running calls may still answer.
 	draining, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
@@ -304,33 +305,47 @@ func sameRunner(known *raftlogv1.Runner, told *skerryv1.Runner) bool {
 		known.GetStorageOnly() == told.GetStorageOnly() && known.GetSlots() == told.GetSlots() && maps.Equal(known.GetLabels(), told.GetLabels())
 }
 
-// commitRunnerState commits a change of state only, never a heartbeat.
-func (a *Acceptor) commitRunnerState(ctx context.Context, name, state string) error {
-	if known := a.Store.Read().Runner(name); known == nil || known.GetState() == state {
-		return nil // removed meanwhile, or no change
+// commitRunnerState commits a change of the state or of the chips only, never a heartbeat. chips is nil if their number is unknown.
+func (a *Acceptor) commitRunnerState(ctx context.Context, name, state string, chips *uint32) error {
+	view := a.Store.Read()
+	known := view.Runner(name)
+	if known == nil { // removed meanwhile
+		return nil
 	}
 	op := &raftlogv1.SetRunnerState{Name: name, State: state}
-	if state == skerryv1.RunnerDown && a.Store.Read().MovesInstances() { // a later leader could not ask it
-		op.Holdings = a.Holdings.Last(name)
+	recorded := chips == nil || known.Chips != nil && known.GetChips() == *chips
+	if !recorded && view.DescribesDownRunners() {
+		op.Chips = chips
+	}
+	if known.GetState() == state && op.Chips == nil {
+		return nil
+	}
+	if state == skerryv1.RunnerDown && view.MovesInstances() { // a later leader could not ask it
+		op.Holdings = proto.CloneOf(a.Holdings.Last(name))
+		if view.DescribesDownRunners() {
+			a.Links.Census(name).RecordGroups(op.Holdings)
+		}
 	}
 	_, err := a.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetRunnerState{SetRunnerState: op}})
 	return err
 }
 
 // MarkDown commits that a runner stayed away.
-func (a *Acceptor) MarkDown(name string) {
+func (a *Acceptor) MarkDown(name string) { a.markDown(name, nil) }
+
+func (a *Acceptor) markDown(name string, chips *uint32) {
 	if a.Links.Get(name) != nil || !a.Leadership.Leads() || a.Store.Read().Runner(name) == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), links.AttachTimeout)
 	defer cancel()
-	if err := a.commitRunnerState(ctx, name, skerryv1.RunnerDown); err != nil {
+	if err := a.commitRunnerState(ctx, name, skerryv1.RunnerDown, chips); err != nil {
 		a.Logger.WarnContext(ctx, "mark runner down", "runner", name, "error", err)
 		return
 	}
 	// One that returned meanwhile found itself up still and committed nothing.
-	if a.Links.Get(name) != nil {
-		if err := a.commitRunnerState(ctx, name, skerryv1.RunnerUp); err != nil {
+	if l := a.Links.Get(name); l != nil {
+		if err := a.commitRunnerState(ctx, name, skerryv1.RunnerUp, l.Chips()); err != nil {
 			a.Logger.WarnContext(ctx, "mark runner up", "runner", name, "error", err)
 		}
 		return

@@ -44,7 +44,7 @@ func (groupKind) pilot(state.Reader, agentKey) string { return "" }
 
 func (groupKind) mayBeOn(held *raftlogv1.Holdings, down time.Duration, key agentKey) bool {
 	return down <= downDoubt && (held == nil || slices.ContainsFunc(held.GetAgents(), func(h *raftlogv1.Holding) bool {
-		return h.GetAgent() == key.agent && h.GetInstances() > 0
+		return h.GetAgent() == key.agent && links.MayHoldGroup(h, key.name)
 	}))
 }
 

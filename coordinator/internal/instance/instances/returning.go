@@ -16,7 +16,7 @@ import (
 // restartTime is how long a runner that is recorded as down may still be restarting, as in an upgrade.
 const restartTime = time.Minute
 
-// whileDown has the checks that apply to a runner that is not connected, whose devices are unknown.
+// whileDown has the checks that apply to a runner that is not connected, except for the number of its chips.
 var whileDown = fit.Instance.Without(fit.Down, fit.NPU)
 
 // awaitReturn returns an error that keeps a start waiting, if a permanent runner that might take it is likely to
@@ -32,7 +32,7 @@ func (s *Scheduler) awaitReturn(ctx context.Context, q *search, d decision) erro
 	fromListener := (via == origin.Docker || via == origin.E2B) && anyRunner && someUp
 	waits := q.turn.HasWaited() || fromCLI || fromListener
 	for _, h := range s.candidates(ctx, q, s.everyRunner(q)) {
-		if h.Pilot || !s.mayReturn(h.Name) || !whileDown.Fits(&h.Host, &q.Work) {
+		if h.Pilot || !s.mayReturn(h.Name) || !whileDown.Fits(&h.Host, &q.Work) || s.lacksChips(h.Name, q.Work.NPU) {
 			continue
 		}
 		// A leader that the runner has yet to reach cannot know whether the start waited for it under the last one.

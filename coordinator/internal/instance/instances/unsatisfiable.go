@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/fleet/fit"
+	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 )
@@ -61,12 +62,19 @@ func (s *Scheduler) unsatisfiable(ctx context.Context, q *search) error {
 
 // lastingRejection is zero if a runner may take the work at some time.
 func (s *Scheduler) lastingRejection(h host, work *fit.Work) fit.Rejection {
-	why, link := everFits.Reject(&h.Host, work), s.Links.Get(h.Name)
-	mayHaveChips := link == nil || !link.LacksChips(work.NPU)
-	if why.Reason != "" || mayHaveChips {
+	why := everFits.Reject(&h.Host, work)
+	if why.Reason != "" || !s.lacksChips(h.Name, work.NPU) {
 		return why
 	}
+	if !h.Up {
+		message := fmt.Sprintf("it had %d NPUs when it was last connected, %d needed", s.Store.Read().Runner(h.Name).GetChips(), work.NPU)
+		return fit.Rejection{Runner: h.Name, Reason: fit.NPU, Message: message}
+	}
 	return fit.Instance.Without(fit.Cordoned, fit.Draining).Reject(&h.Host, work)
+}
+
+func (s *Scheduler) lacksChips(runner string, count uint32) bool {
+	return links.LacksChips(s.Store.Read().Runner(runner), s.Links.Get(runner), count)
 }
 
 func describeRejections(rejected []fit.Rejection) string {
