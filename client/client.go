@@ -14,6 +14,7 @@ import (
 
 	"skerry.internal/client/internal/failover"
 	"skerry.internal/internal/api/apiretry"
+	"skerry.internal/internal/api/keyage"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
@@ -68,7 +69,7 @@ func New(cfg Config) (*Client, error) {
 		return errors.New("the endpoint redirects; set it to the final address")
 	}}
 	endpoints := splitEndpoints(cfg.Endpoint)
-	retry := connect.WithInterceptors(failover.RepeatStarts(len(endpoints)))
+	retry := connect.WithInterceptors(failover.RepeatStarts(len(endpoints)), keyage.Interceptor())
 	return &Client{
 		Agents:        skerryv1connect.NewAgentServiceClient(doer, endpoints[0], retry),
 		Artifacts:     skerryv1connect.NewArtifactServiceClient(doer, endpoints[0], retry),

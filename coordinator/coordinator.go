@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/internal/access/gateway"
 	"skerry.internal/coordinator/internal/cluster/adminsocket"
@@ -24,6 +25,7 @@ import (
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/trustdir"
 	pki "skerry.internal/proto/identity"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -104,19 +106,20 @@ func (h hooks) highestCommand() uint32 {
 
 // Coordinator is one running coordinator.
 type Coordinator struct {
-	cfg      Config // as at startup; settings has the reloadable keys
-	settings settings
-	logger   *slog.Logger
-	metrics  *metrics
-	clock    func() time.Time
-	version  string
-	hooks    hooks
-	lock     *dirlock.Lock
-	state    *state.State
-	node     *consensus.Node
-	links    *links.Set
-	events   links.Events
-	identity *pki.Identity
+	cfg       Config // as at startup; settings has the reloadable keys
+	settings  settings
+	logger    *slog.Logger
+	metrics   *metrics
+	clock     func() time.Time
+	version   string
+	hooks     hooks
+	lock      *dirlock.Lock
+	state     *state.State
+	node      *consensus.Node
+	links     *links.Set
+	events    links.Events
+	downTimes *links.DownTimes
+	identity  *pki.Identity
 	parts
 
 	handler http.Handler
@@ -139,7 +142,11 @@ func New(ctx context.Context, cfg Config, deps Deps) (_ *Coordinator, err error)
 	}
 	c := &Coordinator{cfg: cfg.withDefaults(), logger: deps.Logger, metrics: newMetrics(deps.Registerer), clock: deps.clock(), version: deps.Version, hooks: deps.hooks,
 		state: state.NewReplicating(cfg.Replication.Policy != skerryv1.ReplicateNone), links: links.NewSet()}
-	c.state.WatchRunners(c.events.Changed)
+	c.downTimes = links.NewDownTimes(c.clock)
+	c.state.WatchRunners(func(at *timestamppb.Timestamp, old, now *raftlogv1.Runner) {
+		c.events.Changed(at, old, now)
+		c.downTimes.Changed(at, old, now)
+	})
 	c.settings.cfg.Store(&cfg)
 	c.reporter = reporter{report: deps.Report, settings: &c.settings}
 	c.lock, err = dirlock.Acquire(cfg.DataDir)

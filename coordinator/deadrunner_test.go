@@ -122,7 +122,7 @@ func TestI3AStartWaitsForTheRunnerThatMayHaveIt(t *testing.T) {
 	})
 }
 
-// Another leader may have sent the key anywhere.
+// Another leader may have sent the key anywhere, and this client does not say when.
 func TestI3ANewLeaderDoubtsEveryUnreachableRunner(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		b := newHost("b", 2)
@@ -136,6 +136,25 @@ func TestI3ANewLeaderDoubtsEveryUnreachableRunner(t *testing.T) {
 		req.FirstUse, req.Npu = false, 0
 		_, err := ann.try(req)
 		wantProblem(t, err, problem.OutcomeUnknown, `"dead"`)
+	})
+}
+
+func TestADeadRunnerBlocksOnlyItsOwnGroupsAfterANewLeader(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := startSite(t, 1, "dead", "b")
+		ann := s.asker("ann")
+		ann.start(memberOf("reported", "dead"))
+		time.Sleep(time.Minute) // the runner reports it
+		ann.start(memberOf("unreported", "dead"))
+		s.lose(s.hosts["dead"])
+		s.replaceLeader("b")
+		for _, group := range []string{"reported", "unreported"} {
+			_, err := ann.try(memberOf(group, ""))
+			wantProblem(t, err, problem.RunnerUnreachable, `runner "dead" is unreachable and may have members`)
+		}
+		if _, err := ann.try(memberOf("new", "")); err != nil {
+			t.Error(err)
+		}
 	})
 }
 
@@ -246,9 +265,12 @@ func TestAStartThatNothingCanServeFailsAtOnce(t *testing.T) {
 			refused(t, ann, chips(), "npu", false)
 			refused(t, ann, labels(), "runnerSelector", false)
 			refused(t, ann, &startRequest{Npu: 1, Runner: "a"}, "npu", false)
-			s.lose(s.hosts["b"]) // its labels are known, but it may return with chips
-			refused(t, ann, chips(), "", true)
+			s.lose(s.hosts["b"])
+			refused(t, ann, chips(), "npu", false)
 			refused(t, ann, labels(), "runnerSelector", false)
+			s.replaceLeader("a")
+			refused(t, ann, chips(), "npu", false)
+			wantProblem(t, s.asker("ann").startAs(t.Context(), origin.Docker, chips(), instanceio.StartedNothing), problem.NoRunner, "b: it had 0 NPUs")
 		})
 	})
 	t.Run("chips that are out of service", func(t *testing.T) {
@@ -259,6 +281,10 @@ func TestAStartThatNothingCanServeFailsAtOnce(t *testing.T) {
 				Scheduling: &skerryv1.SchedulingReport{Chips: []*skerryv1.ChipGroup{{Kind: "fake", Count: 1}}}})
 			waittest.Until(t, "the report", func() bool { return s.leader().links.Get("a").Inventory().Scheduling != nil })
 			ann := s.tenant("ann").instanceAPI
+			refused(t, ann, chips(), "", true)
+			refused(t, ann, &startRequest{Npu: 2}, "npu", false)
+			s.add(newHost("b", 2))
+			s.lose(h)
 			refused(t, ann, chips(), "", true)
 			refused(t, ann, &startRequest{Npu: 2}, "npu", false)
 		})
@@ -290,6 +316,12 @@ func TestACommandThatNothingCanServeIsNotRetryable(t *testing.T) {
 		refused(&skerryv1.RunOptions{Npu: 1}, false)
 		refused(&skerryv1.RunOptions{RunnerSelector: []string{"kind=none"}}, false)
 		s.lose(s.hosts["b"])
+		refused(&skerryv1.RunOptions{Npu: 1}, false)
+		withChip := s.add(newHost("c", 2))
+		withChip.Report(&skerryv1.WatchWorkspacesResponse{Inventory: true, Capacity: &skerryv1.Capacity{}, Instances: withChip.Instances,
+			Scheduling: &skerryv1.SchedulingReport{Chips: []*skerryv1.ChipGroup{{Kind: "fake", Count: 1}}}})
+		waittest.Until(t, "the report", func() bool { return s.leader().links.Get("c").Inventory().Scheduling != nil })
+		s.lose(withChip)
 		refused(&skerryv1.RunOptions{Npu: 1}, true)
 	})
 }

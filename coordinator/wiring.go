@@ -223,7 +223,7 @@ func wireInstances(c *Coordinator) {
 		Orders: c.scheduler.Orders}
 	c.instances = &instances.Service{Router: router, Lister: lister, Images: c.locator,
 		Starter: &instances.Starter{Handover: c.handover, Store: c.node, Router: router, Launcher: c.launcher, Scheduler: starts, Lister: lister, Quotas: c.guard,
-			Replaced: c.history.collector.Recorder.Forget}}
+			DownTimes: c.downTimes, Replaced: c.history.collector.Recorder.Forget}}
 	c.guard.HoldsDevices = c.instances.HoldsDevices
 }
 

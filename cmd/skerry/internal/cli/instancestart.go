@@ -156,18 +156,23 @@ func (w *startWait) firstWait() *uint32 {
 
 // create repeats a start while it waits in the coordinator's queue, where its key keeps its place.
 func (w *startWait) create(ctx context.Context, c *client.Client, req *skerryv1.StartInstanceRequest) (in *skerryv1.Instance, err error) {
-	if req.IdempotencyKey == "" {
+	ownKey := req.IdempotencyKey == ""
+	if ownKey {
 		req.IdempotencyKey, req.FirstUse = "start."+rand.Text(), true
 	}
-	queued := false
+	repeats := false // during an outage
 	waiting := func(reason error) {
-		queued = true
+		repeats = true
 		w.reportRefusal(req, reason)
 	}
 	queue := instanceio.Queue{API: skerryv1connect.NewStartQueueServiceClient(c.Connection()), Refresh: 5 * time.Second}
 	_ = queue.Do(instanceio.WithPatience(ctx, time.Minute), waiting, func() error { // err has the last result
 		in, err = w.attempt(ctx, c, req)
-		if w.waitsAfter(err) || queued && instanceio.IsOutage(err) {
+		// The user does not know this key, so only a repetition here can find the instance of a lost response.
+		if ownKey && responseLost(err) {
+			repeats = true
+		}
+		if w.waitsAfter(err) || repeats && instanceio.IsOutage(err) {
 			return err
 		}
 		return nil
@@ -176,6 +181,11 @@ func (w *startWait) create(ctx context.Context, c *client.Client, req *skerryv1.
 		return nil, fmt.Errorf("stopped waiting, and started no instance: %w", err)
 	}
 	return in, err
+}
+
+// responseLost reports whether a call has failed after it may have taken effect.
+func responseLost(err error) bool {
+	return err != nil && (display.ConnectionLost(err) || problem.Of(err).GetReason() == problem.OutcomeUnknown)
 }
 
 // waitsAfter is true for a pilot even with --background, because no instance exists yet.

@@ -33,7 +33,7 @@ func Message(err error) string {
 		text = unproved.Error()
 	} else if wireError.Code() == connect.CodeUnavailable && problem.Of(err) == nil {
 		text = "the coordinator cannot be reached: " + text + "; " + unreachableRemedy(err)
-	} else if problem.Of(err) == nil && connectionLost(wireError) {
+	} else if problem.Of(err) == nil && ConnectionLost(wireError) {
 		text += "; " + lostRemedy
 	}
 	if problem.Of(err) == nil && strings.HasPrefix(strings.TrimPrefix(text, "HTTP status "), "413 ") {
@@ -101,7 +101,7 @@ func unreachableRemedy(err error) string {
 			"otherwise use a name that its certificate has, or add this one to its tls.names"
 	case errors.As(err, new(endpoint.LocalError)):
 		return "check the endpoint and its coordinator, or start one here with: skerry dev"
-	case connectionLost(err):
+	case ConnectionLost(err):
 		return lostRemedy
 	}
 	return "check that the coordinator (systemctl status coordinator) and any proxy in front of it are running and that the port is open, " +
@@ -110,8 +110,8 @@ func unreachableRemedy(err error) string {
 
 const lostRemedy = "the connection was lost, as when a coordinator or proxy restarts; repeat the command unless it has taken effect"
 
-// connectionLost reports whether an open connection broke. net/http does not export its GOAWAY error.
-func connectionLost(err error) bool {
+// ConnectionLost reports whether an open connection broke. net/http does not export its GOAWAY error.
+func ConnectionLost(err error) bool {
 	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
 		strings.Contains(err.Error(), "server sent GOAWAY")
 }

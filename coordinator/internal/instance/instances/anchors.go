@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/base/task"
+	"skerry.internal/coordinator/internal/fleet/links"
 )
 
 // maxAnchorName limits what is looked up and cached. Runners refuse a longer name.
@@ -70,9 +71,23 @@ func (g *anchors) count(key agentKey, runner string, change int) {
 
 // note remembers a start that the runner has not refused. err is the call's.
 func (g *anchors) note(key agentKey, runner string, err error) {
-	if key.name != "" && len(key.name) <= maxAnchorName && (err == nil || inDoubt(err)) {
+	if mayHaveJoined(key, err) {
 		g.sent.put(key, sentMember{runner: runner, doubtful: err != nil}, doubtLife)
 	}
+}
+
+// noteMember is note for a group. The census gets it too, for the record that is made if the runner goes down.
+func (s *Starter) noteMember(group agentKey, l *links.Link, err error) {
+	s.groups.note(group, l.Name, err)
+	if mayHaveJoined(group, err) {
+		l.Census.AddGroup(group.agent, group.name)
+	}
+}
+
+// mayHaveJoined reports whether a call with this result may have given an anchor a member.
+func mayHaveJoined(anchor agentKey, err error) bool {
+	accepted := err == nil || inDoubt(err)
+	return accepted && anchor.name != "" && len(anchor.name) <= maxAnchorName
 }
 
 // inDoubt reports whether a start that failed may have reached its runner.

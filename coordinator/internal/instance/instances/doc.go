@@ -13,7 +13,8 @@
 // and asks again when it is its turn.
 //
 // A repeated start waits for an unreachable runner that may know its key. If the key's first call came to this
-// leader, those are only the runners to which it has sent the start (newkeys.go).
+// leader, those are only the runners to which it has sent the start (newkeys.go). Otherwise they are all but
+// those that have been down since before the client first sent the key (keyages.go).
 //
 // A start fails at once if no runner or pool could ever take it (unsatisfiable.go).
 //
@@ -23,7 +24,8 @@
 // A group is where its members are, so a start asks the runners: first those that reported the
 // group, and for a new group all that the agent uses. Its other starts wait until a runner has the
 // first member's record. An unreachable runner keeps the groups that it last reported. A new leader
-// lacks that report, and so waits for a runner that had instances of the agent, as it does for a key.
+// lacks that report, and uses the groups that were recorded when the runner went down. Without
+// that record, it waits for a runner that may have had instances of the agent.
 // A drain does not move members, because the runners cannot hand over several instances atomically.
 //
 // A named volume is found in the same way; both are anchors. It holds data, so an unreachable runner

@@ -30,7 +30,9 @@ const (
 )
 
 // ForkInstance implements InstanceServiceHandler: one snapshot, and then the starts.
-func (s *Service) ForkInstance(ctx context.Context, req *connect.Request[skerryv1.ForkInstanceRequest]) (*connect.Response[skerryv1.ForkInstanceResponse], error) {
+func (s *Service) ForkInstance(ctx context.Context, req *connect.Request[skerryv1.ForkInstanceRequest]) (_ *connect.Response[skerryv1.ForkInstanceResponse], err error) {
+	ctx, end := s.Starter.keyAges.begin(ctx, req.Header(), forkKey(req.Msg, 0))
+	defer func() { end(err) }()
 	until, err := waitUntil(req.Msg.WaitMs)
 	switch {
 	case err != nil:

@@ -34,7 +34,9 @@ func (s *Service) StartInstance(ctx context.Context, req *connect.Request[skerry
 	if len(req.Msg.GetSpec().GetHostPorts()) > 0 && !auth.Caller(ctx).May(rules.HostPorts) {
 		return nil, auth.NoPermission(rules.HostPorts)
 	}
+	ctx, end := s.Starter.keyAges.begin(ctx, req.Header(), req.Msg.GetIdempotencyKey())
 	instance, err := s.startAndAwaitHealth(ctx, req.Msg)
+	end(err)
 	if err != nil {
 		return nil, err
 	}

@@ -51,6 +51,7 @@ type Starter struct {
 	Handover  Handover
 	Lister    Lister
 	Quotas    quotas
+	DownTimes *links.DownTimes
 	// Replaced takes a failed start out of the history.
 	Replaced func(*skerryv1.Instance)
 
@@ -58,6 +59,7 @@ type Starter struct {
 	// doubts has the runner of each key whose start may still be on its way.
 	doubts          cache[string]
 	newKeys         newKeys
+	keyAges         keyAges
 	groups, volumes anchors
 	pulls           pulls
 }
@@ -307,6 +309,9 @@ func (s *Starter) send(ctx context.Context, to routing.Target, req *skerryv1.Sta
 		req.WaitMs = proto.Uint32(0) // see startAndAwaitHealth
 	}
 	key := req.GetIdempotencyKey()
+	if err := s.awaitRecordedUp(ctx, to.Link); err != nil {
+		return nil, err
+	}
 	if err := s.Handover.Volumes.admit(ctx, to.Link.Name, instancerecord.NamedVolumes(req.GetSpec())); err != nil {
 		return nil, err
 	}
@@ -319,7 +324,7 @@ func (s *Starter) send(ctx context.Context, to routing.Target, req *skerryv1.Sta
 	if !declined(err) {
 		s.newKeys.sent(agentKey{auth.Caller(ctx).Subject, key}, to.Link.Name)
 	}
-	s.groups.note(agentKey{auth.Caller(ctx).Subject, req.GetSpec().GetGroup()}, to.Link.Name, err)
+	s.noteMember(agentKey{auth.Caller(ctx).Subject, req.GetSpec().GetGroup()}, to.Link, err)
 	for _, name := range instancerecord.NamedVolumes(req.GetSpec()) {
 		s.volumes.note(agentKey{auth.Caller(ctx).Subject, name}, to.Link.Name, err)
 	}
@@ -383,7 +388,7 @@ func (s *Starter) find(ctx context.Context, key, named string) (*skerryv1.Instan
 	}
 	view := s.Store.Read()
 	doubtful := slices.DeleteFunc(res.GetUnreachableRunners(), func(name string) bool {
-		if s.newKeys.excludes(view, agentKey{auth.Caller(ctx).Subject, key}, name) {
+		if s.newKeys.excludes(view, agentKey{auth.Caller(ctx).Subject, key}, name) || s.downSinceFirstSent(ctx, view, name) {
 			return true
 		}
 		r := view.Runner(name)

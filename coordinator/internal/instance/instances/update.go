@@ -34,6 +34,6 @@ func (s *Service) UpdateInstance(ctx context.Context, req *connect.Request[skerr
 		return nil, e
 	}
 	res, err := routing.Forward(ctx, to, req.Msg, to.Link.Instances.UpdateInstance, routing.Repeatable)
-	s.Starter.groups.note(key, to.Link.Name, err)
+	s.Starter.noteMember(key, to.Link, err)
 	return res, err
 }
