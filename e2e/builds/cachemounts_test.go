@@ -128,6 +128,18 @@ func TestABuildKeepsItsCacheMountWhenItsRunnerLeaves(t *testing.T) {
 	u.Expect("flags=; "+pausedBuild+`admin runner drain $(home) --migrate --background; resume; finish; skerry instance list | wc -l`, "0 ran-filler ran-filler saw filled.\n1\n")
 }
 
+//skerry:test exempt=restarted: a restart can outlast its short timeout
+func TestACacheMountIsHeldOnlyWhileItsBuildLives(t *testing.T) {
+	t.Parallel()
+	u := userOf(t, devtest.NewApart(t, "", "one"), "one")
+	u.Dockerfile(fmt.Sprintf(fillThenRead, "", pauses))
+	u.Expect("flags='--timeout 20s'; "+pausedBuild+`holder=$(skerry instance list | awk '/stopped/ { print $1 }')
+		expiry() { skerry instance show --json $holder | grep -o '"expires": *"[^"]*'; }
+		first=$(expiry); until [ "$(expiry)" != "$first" ]; do kill -0 $build; sleep 0.1; done; echo "renewed $(home)"
+		kill -KILL $build
+		while skerry instance list | grep -q ^in_; do sleep 0.2; done; echo released`, "renewed one\n", "released\n")
+}
+
 func TestAnotherBuildDoesNotEmptyACacheMountInUse(t *testing.T) {
 	t.Parallel()
 	u := userOf(t, devtest.NewApart(t, "", "one"), "one")

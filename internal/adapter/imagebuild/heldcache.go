@@ -14,6 +14,7 @@ import (
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -26,6 +27,8 @@ type heldCache struct {
 	// instance is stopped, so it takes no capacity. It mounts the volume, so that the runner does not evict that,
 	// other builds do not empty it, and those that need an exclusive one choose another.
 	instance string
+	// stopRenewing ends the renewal of the instance's timeout, which frees the volume if this process is killed.
+	stopRenewing func()
 	// isNew is set if the volume did not exist before.
 	isNew bool
 	// exclusive is set once this build has found itself to be the volume's only user.
@@ -135,16 +138,31 @@ func (b *Builder) clearCache(ctx context.Context, volume string, exists bool) (r
 
 // mountStopped sets the cache's instance.
 func (b *Builder) mountStopped(ctx context.Context, s *Stage, m Mount, c *heldCache) error {
-	spec := &skerryv1.InstanceSpec{Image: s.image.Id, Network: skerryv1.NetworkNone,
+	spec := &skerryv1.InstanceSpec{Image: s.image.Id, Network: skerryv1.NetworkNone, TimeoutWhileStopped: true,
 		Mounts: []*skerryv1.InstanceMount{{NamedVolume: c.volume, Path: "/.skerry-" + c.volume}}}
-	return b.inMachineWith(ctx, machineOptions{runner: c.runner, keep: true}, spec, func(own machine) error {
+	stop := func(own machine) error {
 		c.instance = own.Instance
 		if err := b.claim(ctx, m, c); err != nil {
 			return err
 		}
-		_, err := call(ctx, b, b.instances().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: own.Instance})
-		return err
-	})
+		res, err := call(ctx, b, b.instances().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: own.Instance})
+		if err != nil {
+			return err
+		}
+		var lease time.Duration
+		if accepted := res.Msg.Instance.GetSpec(); accepted.GetTimeoutWhileStopped() {
+			lease = time.Duration(accepted.TimeoutS) * time.Second
+		}
+		c.stopRenewing = b.renew(context.WithoutCancel(ctx), own.Instance, lease) // the hold outlasts this step
+		return nil
+	}
+	o := machineOptions{runner: c.runner, keep: true}
+	err := b.inMachineWith(ctx, o, spec, stop)
+	if p := problem.Of(err); p.GetReason() == problem.Unsupported && p.GetField() == "spec.timeoutWhileStopped" {
+		spec.TimeoutWhileStopped = false // an older runner keeps it as long as any stopped instance
+		return b.inMachineWith(ctx, o, spec, stop)
+	}
+	return err
 }
 
 // isHeld reports whether a cache's instance is still on its runner. Otherwise the volume may have been deleted.
@@ -165,6 +183,7 @@ func (b *Builder) releaseCaches(ctx context.Context, match func(*heldCache) bool
 			continue
 		}
 		delete(b.caches.held, key)
+		c.stopRenewing()
 		if err := b.deleteInstance(ctx, c.instance); err != nil {
 			b.Report(fmt.Sprintf("the stopped instance %s keeps a cache mount until it is deleted: %v", c.instance, err))
 		}

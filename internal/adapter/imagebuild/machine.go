@@ -83,7 +83,7 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 	if err != nil {
 		return err
 	}
-	defer b.renew(ctx, in.Id)()
+	defer b.renew(ctx, in.Id, b.Lease)()
 	defer func() {
 		if err == nil && !spec.Ephemeral {
 			return
@@ -116,13 +116,13 @@ func (b *Builder) deleteInstance(ctx context.Context, id string) error {
 }
 
 // renew extends an instance's lease until stop is called. If that keeps failing, the instance
-// ends, and the step reports it.
-func (b *Builder) renew(ctx context.Context, instance string) (stop func()) {
+// ends, and the step reports it. A lease of 0 is not renewed.
+func (b *Builder) renew(ctx context.Context, instance string, lease time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
-		for b.Lease > 0 && pause.For(ctx, b.Lease/6) {
-			_, _ = b.instances().UpdateInstance(ctx, connect.NewRequest(&skerryv1.UpdateInstanceRequest{InstanceId: instance, TimeoutS: uint32(b.Lease.Seconds())}))
+		for lease > 0 && pause.For(ctx, lease/6) {
+			_, _ = b.instances().UpdateInstance(ctx, connect.NewRequest(&skerryv1.UpdateInstanceRequest{InstanceId: instance, TimeoutS: uint32(lease.Seconds())}))
 		}
 	})
 	return func() {

@@ -124,6 +124,9 @@ func (e Ended) apply(t *transition) error {
 	if e.Keep > 0 {
 		s.Expires = t.after(e.Keep)
 	}
+	if s.Spec.TimeoutWhileStopped {
+		s.Expires = t.after(t.Launch.Timeout)
+	}
 	t.suspectKillBelowInit(e.Main)
 	t.endService(end.Exit, e.Main.GetKind() == skerryv1.VerdictOOMKilled)
 	t.attribute(e.Main)

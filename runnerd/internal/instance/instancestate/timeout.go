@@ -29,6 +29,9 @@ func (r *Record) Margin() time.Duration {
 type Renew struct{ Timeout time.Duration }
 
 func (e Renew) apply(t *transition) error {
+	if t.renewsWhileStopped() {
+		return nil
+	}
 	t.Run.Renewal = e.Timeout + t.Margin()
 	t.do(SetDeadline)
 	if t.Continues() && t.Status.MainExecution != "" { // a main process may wait for devices
@@ -41,11 +44,16 @@ func (e Renew) apply(t *transition) error {
 type Renewed struct{ Timeout time.Duration }
 
 func (e Renewed) apply(t *transition) error {
-	if t.Live() {
+	if t.Live() || t.renewsWhileStopped() {
 		t.Status.Expires = t.after(e.Timeout)
 		t.do(Save)
 	}
 	return nil
+}
+
+// renewsWhileStopped reports whether the instance is stopped, and a renewal postpones its deletion.
+func (r *Record) renewsWhileStopped() bool {
+	return r.Status.Spec.TimeoutWhileStopped && r.Is(skerryv1.InstanceStopped) && !r.Deleting
 }
 
 // Due reports whether a Tick would do anything.
