@@ -168,3 +168,37 @@ func TestI12FailOnFaultCountsDeadlinesThatKillNoCommand(t *testing.T) {
 		}
 	}
 }
+
+//skerry:test needs=docker exempt=restarted: its script suspends a runner by a process ID from before the script
+func TestI12TheRemovalOfABackgroundServerIsNoDeadline(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, coldtest.OneID, "")
+	s.startCold(borrower)
+	shell := dockertest.WithoutListener(t, "SKERRY_ENDPOINT="+s.Ready.Endpoint, "SKERRY_TOKEN="+s.ann.Token, fmt.Sprint("lender=", s.Nodes[lender].Cmd.Process.Pid))
+	// Docker's CLI cannot start a detached exec and then inspect it.
+	devtest.WriteFile(t, shell.Dir+"/poll.py", `import http.client, json, os, socket
+def call(method, path, body=None):
+    c = http.client.HTTPConnection("docker")
+    c.sock = socket.socket(socket.AF_UNIX)
+    c.sock.connect(os.environ["DOCKER_HOST"].removeprefix("unix://"))
+    c.request(method, path, body and json.dumps(body), {"Content-Type": "application/json"})
+    return json.loads(c.getresponse().read() or "{}")
+path = "/exec/" + call("POST", "/containers/polled/exec", {"Cmd": ["sh", "-c", os.environ["server"]]})["Id"]
+call("POST", path + "/start", {"Detach": True})
+assert call("GET", path + "/json")["Running"]
+`)
+	devtest.WriteFile(t, shell.Dir+"/task", `export server='cat /data/0 >/dev/null; touch /up; while :; do sleep 1; done'
+		for name in stopped removed left polled; do docker run -d --name $name app sleep 1000; docker exec $name sleep 0; done
+		kill -STOP $lender; trap 'kill -CONT $lender' EXIT
+		for name in stopped removed left; do docker exec -d $name sh -c "$server"; done
+		python3 poll.py
+		docker exec polled sh -c 'timeout -s KILL 3 cat /data/0; true'; kill -CONT $lender
+		for name in stopped removed left polled; do docker exec $name sh -c 'until test -e /up; do sleep 0.2; done'; done
+		docker stop -t 1 stopped; docker rm -f removed`)
+	out := shell.Shell(`skerry docker --fail-on-fault -- sh -e task 2>&1 || echo "exit $?"`)
+	devtest.WantTexts(t, out, "none was hit by the cluster", "4 waited long", "1 of those may have missed a deadline", "exit 75")
+	_, rest, _ := strings.Cut(out, "\n  polled ")
+	if line, _, _ := strings.Cut(rest, "\n"); !strings.HasSuffix(line, "may have cut it off") {
+		t.Errorf("the polled exec has no deadline:\n%s", out)
+	}
+}

@@ -14,7 +14,7 @@ import (
 type causes interface {
 	CountEmulated(id string, v *skerryv1.Verdict, main bool)
 	StopWhere(match func(agent, workspace string) bool, cause, reason string) int
-	Attribute(ctx context.Context, instance string, exit supervisor.Exit, reads ondemand.Report, v *skerryv1.Verdict, main bool)
+	Attribute(ctx context.Context, instance string, exit supervisor.Exit, reads ondemand.Report, v *skerryv1.Verdict, l *live.Launch)
 }
 
 func (w *InstanceWork) stopWhere(match func(agent, workspace string) bool, cause, reason string) int {
@@ -28,7 +28,7 @@ func (w *InstanceWork) stopWhere(match func(agent, workspace string) bool, cause
 func (w *InstanceWork) attribute(ctx context.Context, x *live.Execution, end finished, result *skerryv1.Execution) {
 	if all, ok := w.Instances.(causes); ok && x.Plan.RunsIn != "" {
 		in := x.Launch.Instance
-		all.Attribute(ctx, x.Plan.RunsIn, end.Exit, end.reads, result.Verdict, in.Main != nil)
+		all.Attribute(ctx, x.Plan.RunsIn, end.Exit, end.reads, result.Verdict, &x.Launch)
 		if in.Emulated != "" {
 			all.CountEmulated(x.Plan.RunsIn, result.Verdict, in.Main != nil)
 		}

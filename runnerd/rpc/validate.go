@@ -171,6 +171,7 @@ func checkArgs(field string, args []string, most, each, total int) error {
 func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions, command *skerryv1.Command) (execution.Launch, error) {
 	l := execution.Launch{Argv: argv, Env: o.GetEnv(), Stdin: o.GetStdin(), KillOnExit: o.GetKillOnExit()}
 	l.WaitForReader = o.GetWaitForReader() && o.GetNodes() == 0 // nobody follows the log of a rank
+	l.Detached = o.GetDetached()
 	cwd, err := workspace.CleanPath("options.cwd", o.GetCwd())
 	network := o.GetNetwork()
 	if o.GetInstance() != "" { // it has its own paths and network

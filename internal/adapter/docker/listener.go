@@ -165,6 +165,9 @@ func (l *Listener) CleanUp(ctx context.Context) (err error) {
 	ctx = origin.With(ctx, origin.Origin{Via: origin.Docker})
 	_ = l.server.Close()
 	err = l.table.RemoveAll(ctx)
+	if err == nil {
+		l.table.AwaitPolledExecs(ctx)
+	}
 	unreported := l.faults.Flush(ctx)
 	defer func() { err = errors.Join(err, unreported) }()
 	l.stop()

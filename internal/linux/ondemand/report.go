@@ -21,6 +21,8 @@ const (
 // Report is what loading an image on demand has cost a sandbox in a period. The zero value is nothing.
 type Report struct {
 	Waited time.Duration
+	// Waiting is set if a read waits at the time of the report, whatever the period.
+	Waiting bool
 
 	period                          time.Duration
 	failed, stalled, ended, stopped bool
@@ -63,7 +65,7 @@ func report(data []byte, from, to int64) Report {
 		}
 	}
 	period := time.Duration(to - from)
-	return Report{Waited: max(min(time.Duration(waited), period), 0), period: period,
+	return Report{Waited: max(min(time.Duration(waited), period), 0), Waiting: at(recordWaiting).First != 0, period: period,
 		failed: overlaps(at(recordFailed)), stalled: overlaps(at(recordStalled)), ended: overlaps(at(recordEnded)), stopped: at(recordStopped).First != 0}
 }
 

@@ -54,6 +54,8 @@ type Launch struct {
 	KillOnExit bool `json:"kill_on_exit,omitempty"`
 	// WaitForReader slows it down instead of dropping output that a follower has not read.
 	WaitForReader bool `json:"wait_for_reader,omitempty"`
+	// Detached is set if nobody waits for its result.
+	Detached bool `json:"detached,omitempty"`
 	// Cleanup executions only find or remove files, so they run when space is short.
 	Cleanup bool `json:"cleanup,omitempty"`
 	// CheckpointEvery is the interval between commits while it runs; 0 means none.

@@ -30,7 +30,7 @@ func (x *Instance) publish(before, r *instancestate.Record) {
 
 // Attribute gives a command that its instance's end has cut off the cause of that end. It marks the
 // instance if the cluster owns the verdict, and passes it the verdict's suspicions.
-func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit, reads ondemand.Report, v *skerryv1.Verdict, main bool) {
+func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit, reads ondemand.Report, v *skerryv1.Verdict, l *live.Launch) {
 	x := m.get(id)
 	if x == nil {
 		return
@@ -48,7 +48,7 @@ func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit
 	}
 	live.MarkReads(reads, v)
 	noteReads(x)
-	x.noteSuspicions(v, main)
+	x.noteSuspicions(v, l)
 	if owner, cause := ending.OfVerdict(v); owner == ending.Cluster {
 		x.Note(instancestate.Fault{Cause: cause, Detail: v.Detail})
 	}

@@ -25,6 +25,8 @@ type Instance struct {
 	mounted   mountedWorkspace
 
 	forwards atomic.Int32
+	// waitedAtStop is set if a read of its image was waiting when its sandbox was last asked to stop.
+	waitedAtStop atomic.Bool
 
 	// busy is held during a request that takes several events.
 	busy chan struct{}
@@ -155,6 +157,7 @@ func (x *Instance) runEffect(ctx context.Context, effect instancestate.Effect, s
 	case instancestate.Relink:
 		return s.run.relink(ctx)
 	case instancestate.StopSandbox:
+		x.noteStop(s.record)
 		s.run.stop(*s.record.Run.Stop)
 	case instancestate.Boot:
 		x.m.tasks.spawn(s.run.boot)

@@ -39,6 +39,8 @@ type exec struct {
 	keys   streams.Keys
 
 	started atomic.Bool
+	// polled is set if a client has inspected it while it ran, which is how a client waits for a detached exec.
+	polled atomic.Bool
 	// execution is set when submitted is closed, and result when done is.
 	submitted, done chan struct{}
 	execution       string
@@ -89,6 +91,27 @@ func (t *Table) dropExecs(match func(*exec) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	maps.DeleteFunc(t.execs, func(_ string, e *exec) bool { return match(e) })
+}
+
+// AwaitPolledExecs returns when the execs that clients have polled have made their reports. It must follow the removal of their containers.
+func (t *Table) AwaitPolledExecs(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, instanceio.PatienceOf(ctx).Limit())
+	defer cancel()
+	for t.polledExecs.Load() > 0 && pause.For(ctx, 10*time.Millisecond) {
+		continue
+	}
+}
+
+// notePolled counts a running exec in polledExecs until its end.
+func (e *exec) notePolled() {
+	if e.polled.Swap(true) {
+		return
+	}
+	e.b.t.polledExecs.Add(1)
+	go func() {
+		<-e.done
+		e.b.t.polledExecs.Add(-1)
+	}()
 }
 
 func (e *exec) event(action events.Action) {
@@ -164,7 +187,8 @@ func (e *exec) submit(ctx context.Context, r *record, q container.ExecStartReque
 	}
 	argv, env := runnable(c.Cmd, variables(c.Env))
 	o := &skerryv1.RunOptions{Instance: r.Instance, User: c.User, Cwd: c.WorkingDir, Env: env, TimeoutS: math.MaxUint32, IdempotencyKey: "docker:" + e.id,
-		WaitMs: new(uint32(0)), WaitForReader: !q.Detach, Interactive: interactive(c.Tty, c.AttachStdin && !q.Detach, cmp.Or(q.ConsoleSize, c.ConsoleSize), merged(r.Env, env))}
+		WaitMs: new(uint32(0)), WaitForReader: !q.Detach, Detached: q.Detach,
+		Interactive: interactive(c.Tty, c.AttachStdin && !q.Detach, cmp.Or(q.ConsoleSize, c.ConsoleSize), merged(r.Env, env))}
 	if r.leasesPerExec() {
 		o.Npu, o.NpuKind = r.Chips, r.ChipKind
 	}
@@ -183,7 +207,8 @@ func (e *exec) submit(ctx context.Context, r *record, q container.ExecStartReque
 func (e *exec) finish(before *record, conn *streams.Conn, out *streams.Output) int {
 	ctx := e.b.ctx
 	ended, err := conn.Serve(ctx, e.b.t.cfg.API, e.execution, out, conn != nil && e.config.AttachStdin, !e.config.Tty)
-	if err == nil && conn.ClientLeft() {
+	gaveUpPolling := conn == nil && e.polled.Load() && ended.GetVerdict().GetReason() == problem.InstanceNotRunning
+	if err == nil && (conn.ClientLeft() || gaveUpPolling) {
 		e.b.t.cfg.Faults.ReportAbandoned(ctx, before.Instance, ended.Verdict)
 	}
 	code := codeLost
@@ -262,6 +287,7 @@ func (e *exec) inspect(w http.ResponseWriter, r *http.Request) error {
 		state.Running = e.started.Load()
 	}
 	if state.Running {
+		e.notePolled()
 		<-e.submitted
 		res, err := protocol.Call(r.Context(), e.b.t.cfg.API.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: e.execution})
 		if err != nil {

@@ -56,6 +56,8 @@ type Table struct {
 	// closing replaces the containers' patience once RemoveAll has begun.
 	closing atomic.Pointer[instanceio.Patience]
 	ctx     context.Context //nolint:containedctx // the listener's lifetime, which starts and execs have too
+	// polledExecs counts the running execs that a client has inspected.
+	polledExecs atomic.Int32
 
 	mu    sync.Mutex
 	byID  map[string]*box
