@@ -3,6 +3,7 @@ package coordinator
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -123,6 +124,29 @@ func TestDrainOfARunnerThatIsAway(t *testing.T) {
 		if d := k.state.Read().Runner("a").GetDrain(); !strings.Contains(d.GetDetail(), "may still be running") {
 			t.Errorf("drain %v", d)
 		}
+	})
+}
+
+func TestADrainsDetailIsCorrectedWhenItsRunnerHasReturned(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		k, a := start(t), newNamed("a")
+		a.SetLive(1)
+		k.run(a)()
+		waittest.Until(k.t, "down", func() bool { return k.links.Get("a") == nil })
+		admin := k.as(k.token("admin", "root"))
+		must[skerryv1.DrainRunnerResponse](t)(admin.runners.DrainRunner(t.Context(), drain(&skerryv1.DrainRunnerRequest{Runner: "a", DeadlineS: proto.Uint32(1)})))
+		waittest.Until(k.t, "drained", func() bool { return k.schedule("a") == "drained" })
+		wantDetail := func(want string) {
+			t.Helper()
+			time.Sleep(time.Minute) // the leader asks the runner
+			if got := k.state.Read().Runner("a").GetDrain().GetDetail(); got != want || k.schedule("a") != "drained" {
+				t.Errorf("it is %s: %s; want %s", k.schedule("a"), got, want)
+			}
+		}
+		k.run(a)
+		wantDetail("the runner was unreachable at the deadline; executions may still be running")
+		a.SetLive(0)
+		wantDetail("the runner was unreachable at the deadline; it has returned, and no work remains")
 	})
 }
 

@@ -1,6 +1,7 @@
 package executions
 
 import (
+	"strings"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -35,6 +36,7 @@ func TestADrainEndsTheWorkOfARunnerThatMissedItsDeadline(t *testing.T) {
 			if e := c.Wait(t, command.Id); e.State != skerryv1.StateCancelled || e.Verdict.GetCause() != ending.Drain {
 				t.Errorf("%v", e)
 			}
+			a.Eventually("the drain says that no work remains", func() bool { return !strings.Contains(a.RunnerNamed("one").Drain.GetDetail(), "may still be") })
 		})
 	}
 }

@@ -38,7 +38,7 @@ func (d *Drainer) awaitInstances(ctx context.Context, r *raftlogv1.Runner, drain
 		}
 	}
 	d.Logger.WarnContext(ctx, "drain instances", "runner", r.GetName(), "error", err)
-	return "instances may still be running; ", late > cancelledFor
+	return instancesUnknown, late > cancelledFor
 }
 
 const awaitingBorrowers = "waiting for the readers of its images: "

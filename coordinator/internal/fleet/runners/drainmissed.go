@@ -2,12 +2,22 @@ package runners
 
 import (
 	"context"
+	"strings"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/internal/api/ending"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// These are parts of the detail of a drain whose runner did not respond.
+const (
+	missedDeadline    = "the runner was unreachable at the deadline; "
+	instancesUnknown  = "instances may still be running; "
+	executionsUnknown = "executions may still be running"
 )
 
 // mayRespondSoon reports whether a drain that is past its deadline still waits for a runner that does not
@@ -32,11 +42,14 @@ func (d *Drainer) endMissedWork(ctx context.Context) (pending bool) {
 		case d.checked[name]:
 			checked[name] = l
 		default:
-			if err := d.endWork(ctx, l); err != nil {
+			done, err := d.catchUp(ctx, r, l)
+			if err != nil {
 				d.Logger.WarnContext(ctx, "end the work of a drained runner", "runner", name, "error", err)
-				pending = true
-			} else {
+			}
+			if done {
 				checked[name] = l
+			} else {
+				pending = true
 			}
 		}
 	}
@@ -51,13 +64,36 @@ func reachedDeadline(r *raftlogv1.Runner) bool {
 	return r.GetSchedule() == skerryv1.RunnerDrained && !drain.GetLeaveRunning() && !endedEarly
 }
 
-func (d *Drainer) endWork(ctx context.Context, l *links.Link) error {
+// catchUp stops a runner's work. If the drain's detail says that work may still be running, it
+// is done only when all has ended and the detail is corrected.
+func (d *Drainer) catchUp(ctx context.Context, r *raftlogv1.Runner, l *links.Link) (done bool, _ error) {
+	idle, err := d.endWork(ctx, l)
+	if err != nil {
+		return false, err
+	}
+	drain := proto.CloneOf(r.GetDrain())
+	drain.Detail = strings.NewReplacer(instancesUnknown, "", executionsUnknown, "it has returned, and no work remains").Replace(drain.GetDetail())
+	if drain.GetDetail() == r.GetDrain().GetDetail() || !d.Store.Read().DescribesDownRunners() {
+		return true, nil
+	}
+	if !idle {
+		return false, nil
+	}
+	_, err = d.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ScheduleRunner{ScheduleRunner: &raftlogv1.ScheduleRunner{
+		Name: r.GetName(), Schedule: skerryv1.RunnerDrained, Reason: r.GetScheduleReason(), Drain: drain, DrainId: drain.GetId(), AfterDrain: true}}})
+	return err == nil, err
+}
+
+// endWork stops all instances and executions of a runner. idle says that it found none.
+func (d *Drainer) endWork(ctx context.Context, l *links.Link) (idle bool, _ error) {
 	report, err := l.CountInstances(ctx)
-	if err == nil && report.GetSummary().GetLive() > 0 {
+	instances := report.GetSummary().GetLive()
+	if err == nil && instances > 0 {
 		err = l.StopAllInstances(ctx, report, ending.Drain, "the runner is drained")
 	}
-	if err == nil {
-		_, _, err = d.countLive(ctx, l.Name, true)
+	if err != nil {
+		return false, err
 	}
-	return err
+	executions, _, err := d.countLive(ctx, l.Name, true)
+	return instances == 0 && executions == 0, err
 }

@@ -195,7 +195,7 @@ func (d *Drainer) advanceDrain(ctx context.Context, r *raftlogv1.Runner, now tim
 			drain.Detail = fmt.Sprintf("the deadline cancelled %d executions; none remain", drain.GetCancelled())
 		}
 	case err != nil && past && !mayRespondSoon(r, now):
-		drain.Detail = "the runner was unreachable at the deadline; executions may still be running"
+		drain.Detail = missedDeadline + executionsUnknown
 	case err != nil:
 		return
 	case past && drain.GetLeaveRunning():
