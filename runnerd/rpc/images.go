@@ -148,6 +148,11 @@ func (s imageCalls) CopyImage(ctx context.Context, req *connect.Request[skerryv1
 	if err != nil {
 		return nil, problem.Invalid("tree", "call through a coordinator", "is not a digest")
 	}
+	if req.Msg.GetRequested() && req.Msg.GetAgent() != "" {
+		if err := s.images.AdmitImage(ctx, req.Msg.GetAgent()); err != nil {
+			return nil, err
+		}
+	}
 	route, release, err := s.transfers.Borrow(ctx, tree, req.Msg.GetSource())
 	if err != nil {
 		return nil, err

@@ -31,7 +31,7 @@ func (s *Supplier) bring(ctx context.Context, to routing.Target, agent, ref stri
 		}
 		s.copier.logger.InfoContext(ctx, "image not loaded on demand; copying it", "image", img.id, "to", runner, "error", err)
 	}
-	return s.copier.spread(ctx, to, agent, ref, at)
+	return s.copier.spread(ctx, to, agent, ref, at, need)
 }
 
 // borrow gives a runner an incomplete copy. The loan's manager then renews or ends what the lenders keep.

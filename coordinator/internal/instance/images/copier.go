@@ -47,7 +47,7 @@ func NewCopier(store statestore.Store, finder Finder, grants grants, logger *slo
 
 // spread copies an image that an agent sees from any runner that has it. Its large layers go first and one
 // by one, because runners with other images can send them too.
-func (c *Copier) spread(ctx context.Context, to routing.Target, agent, ref string, at Location) error {
+func (c *Copier) spread(ctx context.Context, to routing.Target, agent, ref string, at Location, need extent) error {
 	img := at.image()
 	if img == nil {
 		return noImage(ref)
@@ -63,7 +63,7 @@ func (c *Copier) spread(ctx context.Context, to routing.Target, agent, ref strin
 	offers := func() []offer { return readableBy(to.Link, c.index.imageOffers(at, img)) }
 	want := &claim{offers: offers, bytes: c.index.Lacks(at, to.Link.Name, img.architecture), receiving: new(int)}
 	err := c.fromAny(ctx, to, want, func(ctx context.Context, from offer) (string, error) {
-		return c.copy(ctx, from.link.Name, to, agent, ref, img.architecture)
+		return c.copy(ctx, from.link.Name, to, agent, ref, img.architecture, need)
 	})
 	if errors.Is(err, errNoSource) {
 		return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "repeat the call", "no connected runner has the image %.200q any longer", ref).Retry()
@@ -141,7 +141,7 @@ func (c *Copier) Keep(ctx context.Context, from routing.Target, image *skerryv1.
 	for _, storage := range view.StorageRunners() {
 		var to routing.Target
 		if to, err = c.finder.Router.Reach(agent, storage.GetName(), ""); err == nil {
-			_, err = c.copy(ctx, from.Link.Name, to, agent, image.GetId(), "")
+			_, err = c.copy(ctx, from.Link.Name, to, agent, image.GetId(), "", inFull)
 		}
 		if err == nil {
 			return nil
@@ -177,7 +177,7 @@ func preferred(view state.Reader, runners []string) []string {
 }
 
 // copy copies the image that ref means to an agent on the source, and updates the index. architecture may be empty.
-func (c *Copier) copy(ctx context.Context, source string, to routing.Target, agent, ref, architecture string) (route string, err error) {
+func (c *Copier) copy(ctx context.Context, source string, to routing.Target, agent, ref, architecture string, need extent) (route string, err error) {
 	listed, err := c.finder.list(ctx, source, &skerryv1.ListStoredImagesRequest{Agent: agent, Image: ref, Architecture: architecture})
 	if err != nil {
 		return "", err
@@ -197,7 +197,8 @@ func (c *Copier) copy(ctx context.Context, source string, to routing.Target, age
 		return "", err
 	}
 	res, err := routing.Forward(ctx, to, &skerryv1.CopyImageRequest{Agent: stored.GetImage().GetAgent(), Id: stored.GetImage().GetId(), Tree: stored.GetTree(),
-		Source: &skerryv1.PullSource{Runner: source, Peer: listed.GetPeer(), Grant: grant}}, to.Link.ImageCopies.CopyImage, routing.Reads)
+		Source: &skerryv1.PullSource{Runner: source, Peer: listed.GetPeer(), Grant: grant}, Requested: need == onRequest && to.Link.LimitsCopies()},
+		to.Link.ImageCopies.CopyImage, routing.Reads)
 	if err != nil {
 		return "", err
 	}

@@ -54,7 +54,7 @@ func (s Service) copyStored(ctx context.Context, m *skerryv1.PullImageRequest, a
 	runner := to.Link.Name
 	stored := at.hasWhole(runner)
 	if !stored {
-		if _, err := s.Supplier.provide(ctx, to, agent, id, at, inFull); err != nil {
+		if _, err := s.Supplier.provide(ctx, to, agent, id, at, onRequest); err != nil {
 			return nil, err
 		}
 		s.Namer.RepairAfterCopy(ctx, to, id)

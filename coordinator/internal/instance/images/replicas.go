@@ -134,7 +134,7 @@ func (r *Replicas) CopyTo(ctx context.Context, n *skerryv1.ImageName, from, runn
 	if err != nil {
 		return err
 	}
-	if _, err := r.Copier.copy(ctx, from, to, n.GetAgent(), n.GetImageId(), ""); err != nil {
+	if _, err := r.Copier.copy(ctx, from, to, n.GetAgent(), n.GetImageId(), "", inFull); err != nil {
 		return err
 	}
 	r.Namer.RepairAfterCopy(ctx, to, n.GetImageId())

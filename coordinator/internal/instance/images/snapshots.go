@@ -97,7 +97,8 @@ func (s *Supplier) join(ctx context.Context, from routing.Target, runner string,
 		return to, nil, err
 	}
 	res, err := routing.Forward(ctx, to, &skerryv1.CopyImageRequest{Agent: agent, Id: files.GetImage().GetId(), Tree: files.GetTree(),
-		Source: &skerryv1.PullSource{Runner: from.Link.Name, Peer: partial.GetPeer(), Grant: grant}}, to.Link.ImageCopies.CopyImage, routing.Reads)
+		Source: &skerryv1.PullSource{Runner: from.Link.Name, Peer: partial.GetPeer(), Grant: grant}, Requested: to.Link.LimitsCopies()},
+		to.Link.ImageCopies.CopyImage, routing.Reads)
 	if err != nil {
 		return to, nil, err
 	}

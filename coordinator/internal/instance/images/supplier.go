@@ -28,6 +28,8 @@ type extent string
 
 const (
 	inFull extent = "full"
+	// onRequest is inFull for a copy that the image's owner has asked for. The runner may refuse it at a limit of the owner.
+	onRequest extent = "request"
 	// toStart allows a loan.
 	toStart extent = "start"
 )
@@ -168,7 +170,7 @@ func (s *Supplier) pullThrough(ctx context.Context, puller string, to routing.Ta
 		if _, err := s.Pull(ctx, from, ref, nil); err != nil {
 			return err
 		}
-		_, err := s.copier.copy(ctx, puller, to, "", ref, "")
+		_, err := s.copier.copy(ctx, puller, to, "", ref, "", inFull)
 		return err
 	}
 	if !to.Link.ReadsLayerTrees() {
