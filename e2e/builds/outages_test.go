@@ -15,6 +15,8 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
+	"skerry.internal/e2e/internal/e2btest"
+	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 )
@@ -52,11 +54,18 @@ func (p *lossyProxy) count(method string) int {
 
 // lossyEndpoint gives each call of a build the error that a restart gives it. Each method must be called before the test ends.
 func lossyEndpoint(t *testing.T, a *devtest.Apart) string {
+	return lossyEndpointOf(t, a, "ListInstanceFiles", "WriteInstanceFile", "ChangeInstanceFile", "SnapshotInstance")
+}
+
+// lossyEndpointOf refuses TagImage and DeleteInstance, and loses the responses of some further methods.
+func lossyEndpointOf(t *testing.T, a *devtest.Apart, methods ...string) string {
 	broken := problem.New(connect.CodeUnknown, problem.OutcomeUnknown, "", "the link broke during the call")
 	noRunner := problem.New(connect.CodeUnavailable, problem.NoRunner, "", "no runner that stores images is connected").Retry()
 	refused := problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "", "the runner is not connected")
-	proxy := &lossyProxy{next: proxyTo(a), calls: map[string]int{}, failures: map[string]error{"TagImage": noRunner,
-		"ListInstanceFiles": broken, "WriteInstanceFile": broken, "ChangeInstanceFile": broken, "SnapshotInstance": broken, "DeleteInstance": refused}}
+	proxy := &lossyProxy{next: proxyTo(a), calls: map[string]int{}, failures: map[string]error{"TagImage": noRunner, "DeleteInstance": refused}}
+	for _, method := range methods {
+		proxy.failures[method] = broken
+	}
 	server := httptest.NewServer(proxy)
 	t.Cleanup(func() {
 		server.Close()
@@ -87,6 +96,41 @@ func TestBuildsOutlastARestart(t *testing.T) {
 	if got := user.Shell("skerry run --image built -- cat /result /copied"); strings.TrimSpace(got) != "ran\ngiven\ngiven" {
 		t.Errorf("the image has %q", got)
 	}
+}
+
+func TestE2BTemplateBuildsOutlastARestart(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "", "one")
+	user := userOf(t, a, "one")
+	user.Shell("skerry image load --name box " + imagetest.Bash(t).ArchiveFile(t, ""))
+	endpoint := lossyEndpointOf(t, a, "ListInstanceFiles", "WriteInstanceFile", "SnapshotInstance", "StartInstance", "RunCommand",
+		"ListImages", "UploadImage", "CreateBuild", "UpdateBuild", "GetBuild")
+	sdk := &e2btest.Harness{URL: e2btest.Start(t, devtest.BinDir, "SKERRY_ENDPOINT="+endpoint, "SKERRY_TOKEN="+user.Token).URL, Key: user.Token}
+	call := func(route, body string, out any) {
+		t.Helper()
+		if err := sdk.Call(route, body, out); err != nil {
+			t.Fatal(route, err)
+		}
+	}
+	var build struct {
+		BuildID, URL, Status string
+		Reason               struct{ Message string }
+	}
+	call("POST /v3/templates", `{"name": "built", "tags": ["one", "two"]}`, &build)
+	route := "/templates/built/builds/" + build.BuildID
+	call("GET /templates/built/files/f1", "", &build)
+	call("PUT "+strings.TrimPrefix(build.URL, sdk.URL), string(imagetest.Tar(t, imagetest.Text("input", 0o644, "given\n"))), nil)
+	call("POST /v2"+route, `{"fromImage": "box", "steps": [{"type": "COPY", "args": ["input", "/copied"], "filesHash": "f1"},
+		{"type": "WORKDIR", "args": ["/made"]}, {"type": "RUN", "args": ["echo ran >>/result", "root"]}]}`, nil)
+	waittest.Until(t, "the build ends", func() bool {
+		call("GET "+route+"/status", "", &build)
+		return build.Status != "building"
+	})
+	if build.Status != "ready" {
+		t.Fatalf("the build is %s: %s", build.Status, build.Reason.Message)
+	}
+	user.Expect(`for tag in one two; do skerry run --image e2b/built:$tag -- cat /result /copied; done; echo left $(skerry instance list | grep -c ^in_)`,
+		"ran\ngiven\nran\ngiven\nleft 0\n")
 }
 
 //skerry:test needs=docker

@@ -188,8 +188,11 @@ func (b *Builder) scratch(ctx context.Context, runner, arch string) (_ *skerryv1
 	if err := cmp.Or(err, w.Close()); err != nil {
 		return nil, err
 	}
-	res, err := instanceio.Send(ctx, b.images().UploadImage, &skerryv1.UploadImageRequest{Runner: runner, Platform: platform.Name(arch)}, &archive,
-		func(data []byte) *skerryv1.UploadImageRequest { return &skerryv1.UploadImageRequest{Data: data} })
+	res, err := outlast(ctx, b, func() (*skerryv1.UploadImageResponse, error) {
+		first := &skerryv1.UploadImageRequest{Runner: runner, Platform: platform.Name(arch)}
+		return instanceio.Send(ctx, b.images().UploadImage, first, bytes.NewReader(archive.Bytes()),
+			func(data []byte) *skerryv1.UploadImageRequest { return &skerryv1.UploadImageRequest{Data: data} })
+	})
 	if err != nil {
 		return nil, err
 	}

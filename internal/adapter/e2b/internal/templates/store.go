@@ -164,7 +164,7 @@ func notFound(n name) error {
 
 func (s store) assign(ctx context.Context, image string, n name, tags []string) error {
 	for _, tag := range tags {
-		if _, err := s.images().TagImage(ctx, connect.NewRequest(&skerryv1.TagImageRequest{Image: image, Name: n.image(tag)})); err != nil {
+		if _, err := call(ctx, s.images().TagImage, &skerryv1.TagImageRequest{Image: image, Name: n.image(tag)}); err != nil {
 			return err
 		}
 	}
