@@ -2,7 +2,9 @@ package workspaces
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -11,20 +13,26 @@ import (
 )
 
 const (
-	// In this project, mid is made from a, out from mid and b, and total from all files in data.
-	makeProject = `mkdir -p m/data; cd m; echo a0 >a; echo b0 >b; echo d0 >data/0.csv
-		printf 'all: out total\nout: mid b\n\tcat mid b >out\nmid: a\n\tcat a >mid\ntotal: $(wildcard data/*.csv)\n\tcat data/*.csv >total\n' >Makefile`
+	// In this project, mid is made from a, out from mid and b, and total from all files in data. The directory
+	// site is a target, and the directory data a prerequisite of list. stamped is made from c, but depends only on
+	// stamp. res/copy is alone in its directory. large is made from the ignored file big, which no sync copies.
+	makeProject = `mkdir -p m/data; cd m; echo a0 >a; echo b0 >b; echo c0 >c; echo d0 >data/0.csv; touch stamp; echo big >.gitignore
+		printf '%s\n' 'all: out total site list stamped res/copy large' 'out: mid b; cat mid b >out' 'mid: a; cat a >mid' \
+			'total: $(wildcard data/*.csv); cat data/*.csv >total' 'site: b; rm -rf site; mkdir site; cp b site/page' 'list: data; ls data >list' \
+			'stamped: stamp; cp c stamped' 'res/copy: a; mkdir -p res; cp a res/copy' 'large: big; cp big large' >Makefile`
+	addIgnored = "mkdir -p m; echo big0 >m/big"
 	// hideRules leaves a Makefile from which Skerry cannot tell the outputs.
 	hideRules = `cd m; mv Makefile rules; echo 'include $(shell echo rules)' >Makefile`
 	// tick lets the kernel's coarse clock advance, as make itself requires between an edit and a build.
 	tick = "sleep 0.02"
 	// staleOutputs prints the outputs that make trusts, although the present sources give other bytes.
-	staleOutputs = `cd m; if make -sq mid; then cmp -s a mid || echo mid; fi; if make -sq out; then cat a b | cmp -s - out || echo out; fi
-		if make -sq total; then cat data/*.csv | cmp -s - total || echo total; fi`
+	staleOutputs = `cd m; check() { if make -sq $1; then $2 | cmp -s - ${3:-$1} || echo $1; fi; }
+		check mid 'cat a'; check out 'cat a b'; check total 'cat data/*.csv'; check site 'cat b' site/page
+		check list 'ls data'; check stamped 'cat c'; check res/copy 'cat a'; check large 'cat big'`
 )
 
 // TestMakeTrustsNoStaleOutput lets a laptop and an agent edit and build one project with make, between
-// syncs in both directions. Some syncs are killed, and then repeated. rsync makes each copy too, between
+// syncs of the project or a subdirectory in both directions. Some syncs are killed, and then repeated. rsync makes each copy too, between
 // replicas of the two sides.
 //
 //skerry:test slow
@@ -36,7 +44,8 @@ func TestMakeTrustsNoStaleOutput(t *testing.T) {
 			m := newCopyModel(t, seed)
 			laptop, workspace := m.laptops[0], m.workspaces[0]
 			m.log = nil
-			m.do(laptop, makeProject)
+			m.do(laptop, makeProject+"; cd ..; "+addIgnored)
+			m.do(workspace, addIgnored)
 			hidden := seed%3 == 2
 			if hidden {
 				m.do(laptop, hideRules)
@@ -44,18 +53,25 @@ func TestMakeTrustsNoStaleOutput(t *testing.T) {
 			if seed%2 == 0 {
 				m.do(laptop, "cd m; make -s")
 			}
-			m.syncProject(laptop, workspace, true, hidden)
+			m.syncProject(laptop, workspace, "m", true, hidden)
 			for range 15 {
 				for range m.random.IntN(4) {
-					m.edits++
-					edit := fmt.Sprintf("echo v%d >%s", m.edits, pick(m, "a", "b"))
-					add := fmt.Sprintf("echo v%d >data/%[1]d.csv", m.edits)
-					m.do(pick(m, laptop, workspace), "cd m; "+pick(m, edit, edit, add, "make -s", "make -s", "make -s mid"))
+					m.do(pick(m, laptop, workspace), "cd m; "+m.work())
 				}
-				m.syncProject(laptop, workspace, m.random.IntN(2) == 0, hidden)
+				m.syncProject(laptop, workspace, pick(m, "m", "m", "m", "m/res", "m/data"), m.random.IntN(2) == 0, hidden)
 			}
 		})
 	}
+}
+
+// work returns a random edit or build.
+func (m *copyModel) work() string {
+	m.edits++
+	edit := fmt.Sprintf("echo v%d >%s", m.edits, pick(m, "a", "a", "b", "b", "big"))
+	add := fmt.Sprintf("echo v%d >data/%[1]d.csv", m.edits)
+	stamp := fmt.Sprintf("echo v%d >c; touch stamp", m.edits)
+	touch := "touch " + pick(m, "a", "b", "data")
+	return pick(m, edit, edit, edit, add, stamp, touch, "make -s", "make -s", "make -s", "make -s mid")
 }
 
 func (m *copyModel) do(s *site, script string) {
@@ -64,13 +80,16 @@ func (m *copyModel) do(s *site, script string) {
 }
 
 // syncProject requires that no output is staler than after rsync. Unless the rules are hidden, mid and out are never stale.
-func (m *copyModel) syncProject(laptop, workspace *site, upload, hidden bool) {
-	args, source, dest := []string{"file", "sync", "-v", ":m", "m"}, workspace, laptop
+func (m *copyModel) syncProject(laptop, workspace *site, dir string, upload, hidden bool) {
+	args, source, dest := []string{"file", "sync", "-v", ":" + dir, dir}, workspace, laptop
 	if upload {
 		args[3], args[4] = args[4], args[3]
 		source, dest = dest, source
 	}
 	from, to := m.replicate(source), m.replicate(dest)
+	if _, err := os.Stat(filepath.Join(from, dir)); err != nil { // the source has not built yet
+		return
+	}
 	if m.random.IntN(6) == 0 {
 		args = append(args, map[bool]string{true: "--discard-remote", false: "--discard-local"}[upload])
 	}
@@ -84,12 +103,13 @@ func (m *copyModel) syncProject(laptop, workspace *site, upload, hidden bool) {
 	}
 	m.log = append(m.log, strings.Join(args, " ")+"\n"+output)
 
-	withRsync := m.staleAfterRsync(from, to, dest)
+	withRsync := m.staleAfterRsync(from, to, dir, dest)
 	stale := strings.Fields(dest.sh(staleOutputs))
 	for _, name := range stale {
-		excused := slices.Contains(withRsync, name) && (hidden || name == "total")
+		mustBeCurrent := !hidden && (name == "mid" || name == "out")
+		excused := slices.Contains(withRsync, name) && !mustBeCurrent
 		if !excused {
-			m.require(false, "make trusts %s on the %s, and after rsync it trusts %q:\n%s", name, dest.name, withRsync, dest.sh("cd m; ls -lt --full-time . data; head a b mid out total || true"))
+			m.require(false, "make trusts %s on the %s, and after rsync it trusts %q:\n%s", name, dest.name, withRsync, dest.sh("cd m; find . -printf '%T+ %p\\n' | sort; grep -r . *"))
 		}
 	}
 	if len(stale) > 0 {
@@ -105,10 +125,11 @@ func (m *copyModel) replicate(s *site) (dir string) {
 	return dir
 }
 
-// staleAfterRsync copies between two replicas. It leaves out the files in which synced still differs from the source.
-func (m *copyModel) staleAfterRsync(from, to string, synced *site) []string {
-	const copyShared = `echo "$1" | sha256sum -c 2>/dev/null | sed -n 's/: OK$//p' | rsync -a --checksum --files-from=- . "$2"`
-	m.shell(from, copyShared, strings.TrimSpace(synced.sh("find m -type f -exec sha256sum {} +")), to)
+// staleAfterRsync copies dir between two replicas. It leaves out the ignored file, and those in which synced still differs from the source.
+func (m *copyModel) staleAfterRsync(from, to, dir string, synced *site) []string {
+	const copyShared = `{ find "$3" -type d; echo "$1" | sha256sum -c 2>/dev/null | sed -n 's/: OK$//p'; } | rsync -a --checksum --no-implied-dirs --files-from=- . "$2"`
+	sums := synced.sh("test ! -d " + dir + " || find " + dir + " -type f ! -name big -exec sha256sum {} +")
+	m.shell(from, copyShared, strings.TrimSpace(sums), to, dir)
 	return strings.Fields(m.shell(to, staleOutputs))
 }
 

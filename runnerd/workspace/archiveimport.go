@@ -40,9 +40,12 @@ type Import struct {
 	refused map[string]bool // directories whose contents are skipped with them
 	// sensitive allows the entries that the floor refuses.
 	sensitive bool
-	// expected and touched come from the archive's notes; see package uploadnote.
+	// expected, touched and dated come from the archive's notes; see package uploadnote.
 	expected map[string]string
 	touched  []filetime.File
+	dated    []filetime.File
+	// unplaced has the paths at which the workspace keeps its own entry instead of the archive's.
+	unplaced map[string]bool
 
 	dirs           map[string]bool
 	entries, names int
@@ -61,7 +64,7 @@ func ImportArchive(ctx context.Context, w *Workspace, r io.Reader, sensitive boo
 	if err != nil {
 		return nil, err
 	}
-	im := &Import{w: w, session: session, sensitive: sensitive, summary: &skerryv1.ArchiveSummary{}, refused: map[string]bool{}, expected: map[string]string{}, dirs: map[string]bool{".": true}}
+	im := &Import{w: w, session: session, sensitive: sensitive, summary: &skerryv1.ArchiveSummary{}, refused: map[string]bool{}, expected: map[string]string{}, unplaced: map[string]bool{}, dirs: map[string]bool{".": true}}
 	im.reserved, err = archiveMemory.Reserve(ctx, decodelimit.Caller(ctx), 0)
 	if err == nil {
 		err = im.read(ctx, r)

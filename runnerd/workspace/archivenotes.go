@@ -26,7 +26,11 @@ func (im *Import) addNote(h *tar.Header) error {
 	if note.Expect != "" {
 		im.expected[p] = strings.Clone(note.Expect)
 	}
-	if !note.Touch.IsZero() && im.w.writer.floor.CheckWrite("path", p) == nil {
+	switch {
+	case im.w.writer.floor.CheckWrite("path", p) != nil:
+	case !note.Modified.IsZero():
+		im.dated = append(im.dated, filetime.File{Path: p, Time: note.Modified})
+	case !note.Touch.IsZero():
 		im.touched = append(im.touched, filetime.File{Path: p, Time: note.Touch})
 	}
 	return nil
@@ -48,6 +52,7 @@ func (im *Import) conflicts(head *treeView, item Placement) bool {
 		return false
 	}
 	skip(im.summary, item.Path, "file", uploadnote.Conflict)
+	im.unplaced[item.Path] = true
 	return true
 }
 

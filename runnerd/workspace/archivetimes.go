@@ -32,5 +32,16 @@ func (im *Import) placeInOrder(ctx context.Context, overwrite bool) ([]error, er
 	if refused := slices.ContainsFunc(errs, func(err error) bool { return err != nil }); !refused {
 		schedule.Touch(im.w.Tree(), makefile.Renewable(im.w.Tree(), filetime.Overtaken(files), files))
 	}
+	im.setNotedTimes(errs)
 	return errs, nil
+}
+
+// setNotedTimes applies the notes' exact times, except to the entries that Place has refused with errs.
+func (im *Import) setNotedTimes(errs []error) {
+	for i, item := range im.items {
+		if errs[i] != nil {
+			im.unplaced[item.Path] = true
+		}
+	}
+	filetime.Set(im.w.Tree(), slices.DeleteFunc(im.dated, func(f filetime.File) bool { return im.unplaced[f.Path] }))
 }

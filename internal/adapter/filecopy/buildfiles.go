@@ -18,62 +18,84 @@ const maxFetches = 16
 
 var errTooManyFetches = errors.New("too many Makefiles differ from the local ones")
 
-// targets reads the build files that the destination has after the copy.
-func (p *planner) targets(ctx context.Context, local *Local, there *remote) *makefile.Targets {
-	fetches := 0
-	tree := mergedTree{planner: p, local: makefile.Dir{Root: local.dir}, isLocal: map[string]bool{}}
-	tree.fetch = func(file string) (io.ReadCloser, error) {
+// readTargets reads the build files that the destination has after the copy. local and there are the synced directory.
+func (pr *project) readTargets(ctx context.Context, local *Local, there *remote) *makefile.Targets {
+	p, fetches := pr.planner, 0
+	tree := mergedTree{project: pr, syncedLocal: local, syncedThere: there, isLocal: map[string]bool{}}
+	tree.fetch = func(from *remote, file string) (io.ReadCloser, error) {
 		fetches++
 		if fetches > maxFetches {
 			return nil, errTooManyFetches
 		}
-		return there.open(ctx, file)
+		return from.open(ctx, file)
 	}
 	buildFiles := map[string]bool{}
-	p.dest.top.walkDirs(".", func(dir string) {
-		for name, n := range p.dest.top.at(dir).children {
-			if makefile.IsBuildFile(name) && !n.isDir() {
-				buildFiles[path.Join(dir, name)] = true
+	add := func(top *node, base string) {
+		top.walkDirs(".", func(dir string) {
+			for name, n := range top.at(dir).children {
+				if makefile.IsBuildFile(name) && !n.isDir() {
+					buildFiles[path.Join(base, dir, name)] = true
+				}
 			}
-		}
-	})
+		})
+	}
+	add(p.dest.top, pr.synced)
+	if pr.synced != "." {
+		add(pr.dest.top, ".")
+	}
 	for _, s := range p.unchanged {
 		tree.isLocal[s.path] = true
 	}
 	for _, s := range p.copies {
 		tree.isLocal[s.path] = p.upload
 		if makefile.IsBuildFile(path.Base(s.path)) && !s.from.isDir() {
-			buildFiles[s.path] = true
+			buildFiles[path.Join(pr.synced, s.path)] = true
 		}
 	}
 	return makefile.Read(tree, slices.Collect(maps.Keys(buildFiles)))
 }
 
-// mergedTree has the destination's files as they are after the copy, and those that only the source has.
+// mergedTree has the project's files as the destination has them after the copy, and those that only the source has.
 type mergedTree struct {
-	planner *planner
-	local   makefile.Dir
-	fetch   func(file string) (io.ReadCloser, error)
+	*project
+	syncedLocal *Local
+	syncedThere *remote
+	fetch       func(from *remote, file string) (io.ReadCloser, error)
 	// isLocal says for each copied or unchanged file whether the local one has the content.
 	isLocal map[string]bool
 }
 
 func (t mergedTree) Open(file string) (io.ReadCloser, error) {
-	if !fs.ValidPath(file) { // it is outside the directory
+	if !fs.ValidPath(file) { // it is outside the project
 		return nil, fs.ErrInvalid
 	}
-	isLocal, known := t.isLocal[file]
+	at, isSynced := relative(t.synced, file)
+	switch {
+	case isSynced:
+		return t.openSynced(at)
+	case t.planner.upload:
+		return t.fetch(t.there, file)
+	}
+	return makefile.Dir{Root: t.local.dir}.Open(file)
+}
+
+func (t mergedTree) openSynced(at string) (io.ReadCloser, error) {
+	isLocal, known := t.isLocal[at]
 	if !known {
-		isLocal = t.planner.dest.top.lacks(file) == t.planner.upload
+		isLocal = t.planner.dest.top.lacks(at) == t.planner.upload
 	}
 	if isLocal {
-		return t.local.Open(file)
+		return makefile.Dir{Root: t.syncedLocal.dir}.Open(at)
 	}
-	return t.fetch(file)
+	return t.fetch(t.syncedThere, at)
 }
 
 func (t mergedTree) Has(file string) bool {
-	return t.planner.source.top.at(file) != nil || t.planner.dest.top.at(file) != nil
+	at, isSynced := relative(t.synced, file)
+	if !isSynced {
+		return t.dest.top.at(file) != nil
+	}
+	return t.planner.source.top.at(at) != nil || t.planner.dest.top.at(at) != nil
 }
 
 // open reads a regular file below r's path.
@@ -100,22 +122,4 @@ func (d abortableDownload) Close() error {
 	d.cancel()
 	d.Download.Close()
 	return nil
-}
-
-// walkNeeded visits the sources below dir, whose path is p, that a Makefile names. It includes ignored
-// ones, such as data files, but reads only the ignored directories that a Makefile names too.
-func (s side) walkNeeded(ctx context.Context, p string, dir *node, above scope, targets *makefile.Targets, visit func(p string, file *node)) {
-	if dir.children == nil && targets.NeedsBelow(p) {
-		dir = &node{mode: dir.mode} // the comparison's tree stays as it is
-		_ = s.read(ctx, p, dir)     // a sync does not fail for a directory that it ignores
-	}
-	for name, child := range dir.children {
-		switch at := path.Join(p, name); {
-		case above.sensitive(name, child):
-		case child.isDir():
-			s.walkNeeded(ctx, at, child, above.enter(name), targets, visit)
-		case child.mode.IsRegular() && targets.Needs(at) && !targets.Match(at):
-			visit(at, child)
-		}
-	}
 }

@@ -26,4 +26,5 @@
 // Times alone cannot tell a fixed source and a later, outdated output from an output and a later
 // source. A sync therefore asks package makefile which files may be outputs. Those stay older than
 // whatever rsync -a would make newer. The other files are sources, which a new time cannot harm.
+// The record has both sides' times too, which tells a user's touch from the times that a sync sets.
 package filecopy

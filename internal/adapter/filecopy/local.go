@@ -43,7 +43,11 @@ func scanLocal(ctx context.Context, at *Local, all bool) (side, error) {
 	if s.above, err = s.above.inherit(ctx, at.Path); err != nil {
 		return s, err
 	}
-	s.top = &node{mode: fs.ModeDir}
+	info, err := root.Stat(".")
+	if err != nil {
+		return s, at.explain(err)
+	}
+	s.top = &node{mode: fs.ModeDir, modified: info.ModTime()}
 	err = (&scanner{root: root, path: at.Path, private: at.private, all: all, partial: s.partial}).scan(ctx, ".", s.top, s.above)
 	return s, cmp.Or(err, s.top.err)
 }

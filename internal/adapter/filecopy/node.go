@@ -76,11 +76,12 @@ func (n *node) walkDirs(p string, visit func(p string)) {
 	}
 }
 
-// walkFiles visits the regular files below n, whose path is p, except those that are ignored or sensitive.
-func (n *node) walkFiles(p string, above scope, visit func(p string, file *node)) {
+// walkSynced visits n, whose path is p, and the regular files and directories below it, except those that are ignored or sensitive.
+func (n *node) walkSynced(p string, above scope, visit func(p string, n *node)) {
 	if !n.isDir() {
 		return
 	}
+	visit(p, n)
 	in := above.with(n)
 	for name, child := range n.children {
 		switch {
@@ -88,7 +89,7 @@ func (n *node) walkFiles(p string, above scope, visit func(p string, file *node)
 		case child.mode.IsRegular():
 			visit(path.Join(p, name), child)
 		default:
-			child.walkFiles(path.Join(p, name), in.enter(name), visit)
+			child.walkSynced(path.Join(p, name), in.enter(name), visit)
 		}
 	}
 }

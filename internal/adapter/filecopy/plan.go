@@ -20,6 +20,10 @@ type step struct {
 	keepsMode bool
 	// order decides the file's new time, relative to the other steps.
 	order time.Time
+	// keepsTime is set if order is itself the new time.
+	keepsTime bool
+	// onlyTime is set for a touch, which writes nothing.
+	onlyTime bool
 }
 
 const hasExecutableBit = runtime.GOOS != "windows"
@@ -36,7 +40,9 @@ type planner struct {
 	deletions, copies []step
 	// unchanged has the files that are equal on both sides.
 	unchanged []step
-	// touches has the destination's files that get a new time although they are not written.
+	// dirs has the directories that both sides have.
+	dirs []step
+	// touches has the destination's entries that get a new time although they are not written.
 	touches []step
 	// ways has what is in the way of a copy, by its path.
 	ways map[string]way
@@ -73,6 +79,7 @@ func (p *planner) compare(ctx context.Context, dir string, from, to *node, in sc
 	}
 	if to != nil {
 		p.record.agree(dir, from.version())
+		p.dirs = append(p.dirs, step{path: dir, from: from, to: to})
 	}
 	protected := p.protected
 	in = scopes{in.source.with(from), in.dest.with(to)}

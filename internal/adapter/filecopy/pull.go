@@ -29,19 +29,28 @@ type receiver struct {
 	backups  *Backups
 	// readable has the local files whose content the workspace still has.
 	readable map[string]bool
-	// timeOf returns a file's new time for a step's order.
-	timeOf func(order time.Time) time.Time
+	times    localTimes
 }
 
-// pull first deletes only what is in the way, and the rest once everything has arrived. A broken
-// connection or a full disk then loses no renamed file.
 func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) error {
 	if err := local.makeDir(); err != nil {
 		return err
 	}
 	r := receiver{root: local.dir, report: p.report, progress: s.progress(p.copies), record: p.record, snapshot: from.snapshot, backups: s.Backups, readable: p.readable(ctx, from)}
 	p.record.agree(".", p.source.top.version())
-	r.timeOf = p.touchLocal(local)
+	r.times = p.newLocalTimes(local)
+	r.times.touchFiles()
+	err := r.receive(ctx, p, from)
+	r.times.touchDirs()
+	if err == nil {
+		p.recordTimes(local.timeOf)
+	}
+	return err
+}
+
+// receive first deletes only what is in the way, and the rest once everything has arrived. A broken
+// connection or a full disk then loses no renamed file.
+func (r receiver) receive(ctx context.Context, p *planner, from *remote) error {
 	for _, c := range slices.Concat(p.deletions, p.copies) {
 		p.intend(c, r.received(c))
 	}
@@ -238,8 +247,8 @@ func (r receiver) writeFile(name string, c step, content io.Reader) error {
 	if !bytes.Equal(sum.Sum(nil), c.from.sum[:]) {
 		return errors.New("the download is damaged; repeat it")
 	}
-	_ = r.root.Chtimes(name, time.Time{}, r.timeOf(c.order)) // some file systems refuse it
-	if c.to != nil && c.to.mode.IsRegular() {                // the umask applies only to new files
+	_ = r.root.Chtimes(name, time.Time{}, r.times.of(c)) // some file systems refuse it
+	if c.to != nil && c.to.mode.IsRegular() {            // the umask applies only to new files
 		return r.root.Chmod(name, c.mode())
 	}
 	return nil

@@ -20,8 +20,8 @@ const archiveNames = 16 << 20
 
 // push sends the last deletions with the first archive. Most runs need one call.
 func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) error {
-	deletions, copies, progress := p.deletions, oldestFirst(p.copies), s.progress(p.copies)
-	touches := oldestFirst(p.touches)
+	deletions, copies, progress := p.deletions, oldestFirst(slices.Concat(p.copies, p.touches)), s.progress(p.copies)
+	snapshot := to.snapshot
 	if p.dest.top == nil {
 		copies = append([]step{{path: ".", from: &node{mode: fs.ModeDir | 0o755}}}, copies...)
 	}
@@ -29,10 +29,9 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 		var u upload
 		u.deletions, deletions = batch(deletions, len(to.path)+4, batchNames)
 		if len(deletions) == 0 {
-			u.copies, copies = batch(copies, len(to.path), archiveNames)
-		}
-		if len(deletions) == 0 {
-			u.touches, touches = splitBefore(touches, copies)
+			var some []step
+			some, copies = batch(copies, len(to.path), archiveNames)
+			u.add(some)
 		}
 		packer := u.packer(local, to, !s.Overwrite)
 		packer.packed = func() {
@@ -54,35 +53,38 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 		if uint64(len(res.Archive.GetSkipped())) == res.Archive.GetSkippedCount() { // otherwise, any entry may have been refused
 			p.recordUpload(u, packer.sent)
 		}
+		snapshot = res.Snapshot.GetDigest()
 	}
+	p.recordTimes(to.timesIn(ctx, snapshot, s.IncludeIgnored))
 	return nil
 }
 
-// oldestFirst keeps the order of the files' times across several archives, and if a copy is interrupted. Directories come before them.
+// oldestFirst keeps the order of the files' times across several archives, and if a copy is interrupted. New directories come before them.
 func oldestFirst(copies []step) []step {
 	return slices.SortedStableFunc(slices.Values(copies), func(a, b step) int { return age(a).Compare(age(b)) })
 }
 
 func age(s step) time.Time {
-	if s.from.isDir() {
+	if s.from.isDir() && !s.onlyTime {
 		return time.Time{}
 	}
 	return s.order
 }
 
-// splitBefore splits off the touches that are older than the copies of later archives.
-func splitBefore(touches, later []step) (now, rest []step) {
-	if len(later) == 0 {
-		return touches, nil
-	}
-	n, _ := slices.BinarySearchFunc(touches, age(later[0]), func(s step, t time.Time) int { return s.order.Compare(t) })
-	return touches[:n], touches[n:]
-}
-
 // upload is the part of a push that one call makes.
 type upload struct{ deletions, copies, touches []step }
 
-func (u upload) header(s Sync, to *remote) *skerryv1.UploadHeader {
+func (u *upload) add(steps []step) {
+	for _, s := range steps {
+		if s.onlyTime {
+			u.touches = append(u.touches, s)
+		} else {
+			u.copies = append(u.copies, s)
+		}
+	}
+}
+
+func (u *upload) header(s Sync, to *remote) *skerryv1.UploadHeader {
 	h := &skerryv1.UploadHeader{Workspace: s.Workspace, Concurrent: s.Concurrent, Archive: true}
 	if s.Overwrite || slices.ContainsFunc(u.copies, func(c step) bool { return c.to != nil }) {
 		h.IfExists = "overwrite"
@@ -94,18 +96,25 @@ func (u upload) header(s Sync, to *remote) *skerryv1.UploadHeader {
 }
 
 // packer returns the archive. If it is guarded, the runner replaces only what the comparison has seen.
-func (u upload) packer(local *Local, to *remote, guarded bool) *Packer {
+func (u *upload) packer(local *Local, to *remote, guarded bool) *Packer {
 	p := &Packer{root: local.dir, sent: versions{}}
 	for _, c := range u.copies {
 		p.entries = append(p.entries, entry{local: c.path, name: path.Join(to.path, c.path), mode: c.from.mode.Type() | c.mode(), target: c.from.target, modified: c.order})
 	}
-	for _, c := range slices.Concat(u.deletions, u.copies) {
-		if guarded && c.to != nil && !c.to.isDir() {
-			p.notes = append(p.notes, uploadnote.Note{Path: path.Join(to.path, c.path), Expect: cmp.Or(c.to.target, fmt.Sprintf("sha256:%x", c.to.sum))})
+	for _, c := range slices.Concat(u.deletions, u.copies, u.touches) {
+		var note uploadnote.Note
+		if guarded && !c.onlyTime && c.to != nil && !c.to.isDir() {
+			note.Expect = cmp.Or(c.to.target, fmt.Sprintf("sha256:%x", c.to.sum))
 		}
-	}
-	for _, c := range u.touches {
-		p.notes = append(p.notes, uploadnote.Note{Path: path.Join(to.path, c.path), Touch: c.order})
+		if c.keepsTime {
+			note.Modified = c.order
+		} else if c.onlyTime {
+			note.Touch = c.order
+		}
+		if note != (uploadnote.Note{}) {
+			note.Path = path.Join(to.path, c.path)
+			p.notes = append(p.notes, note)
+		}
 	}
 	return p
 }

@@ -80,7 +80,7 @@ func (r *remote) list(ctx context.Context, all, required bool) (side, error) {
 	}
 	r.path = pathOf(d.Info)
 	r.snapshot, r.running = d.stream.Msg().Snapshot, d.Running
-	top := &node{mode: fs.ModeDir}
+	top := &node{mode: fs.ModeDir, modified: d.Info.Mtime.AsTime()}
 	above, err := d.readManifest(r.path, top)
 	return side{top: top, above: r.scope(above), read: r.read}, err
 }

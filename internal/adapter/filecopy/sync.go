@@ -147,7 +147,9 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 		return nil, err
 	}
 	p.settle()
-	p.planTimes(ctx, local, there)
+	if err := p.planTimes(ctx, local, there); err != nil {
+		return nil, err
+	}
 	if err := p.checkRules(unknownRules(near.above.repository, near.top)); err != nil {
 		return nil, err
 	}

@@ -81,6 +81,7 @@ func (u *unpacker) renewTimes(parent string) {
 	changed := slices.DeleteFunc(u.written, func(f filetime.File) bool { return !f.Changed })
 	renewed := slices.Concat(changed, sources)
 	filetime.NewSchedule(renewed).Touch(parent, renewed)
+	keepOutdated(parent, u.top, changed)
 }
 
 func (u *unpacker) entry(h *tar.Header, content io.Reader) error {

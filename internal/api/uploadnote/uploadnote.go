@@ -9,9 +9,10 @@ import (
 )
 
 const (
-	pathKey   = "SKERRY.path"
-	expectKey = "SKERRY.expect"
-	timeKey   = "SKERRY.time"
+	pathKey     = "SKERRY.path"
+	expectKey   = "SKERRY.expect"
+	timeKey     = "SKERRY.time"
+	modifiedKey = "SKERRY.modified"
 )
 
 // Conflict is the reason for which a runner skips an entry that it does not find as expected.
@@ -23,8 +24,10 @@ type Note struct {
 	// Expect is the digest of the file, or the target of the symlink, that the upload may replace or
 	// delete. If one note has it, the archive replaces and deletes no other file or symlink.
 	Expect string
-	// Touch, if set, gives an existing file a new time, as if the archive had it with this time.
+	// Touch, if set, gives an existing file or directory a new time, as if the archive had it with this time.
 	Touch time.Time
+	// Modified, if set, is the time that the file or directory has after the upload, unless that is in the future.
+	Modified time.Time
 }
 
 // Header encodes the note.
@@ -32,6 +35,9 @@ func (n Note) Header() *tar.Header {
 	records := map[string]string{pathKey: n.Path, expectKey: n.Expect}
 	if !n.Touch.IsZero() {
 		records[timeKey] = strconv.FormatInt(n.Touch.Unix(), 10)
+	}
+	if !n.Modified.IsZero() {
+		records[modifiedKey] = strconv.FormatInt(n.Modified.UnixNano(), 10)
 	}
 	return &tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: records}
 }
@@ -41,6 +47,9 @@ func Parse(h *tar.Header) Note {
 	n := Note{Path: h.PAXRecords[pathKey], Expect: h.PAXRecords[expectKey]}
 	if seconds, err := strconv.ParseInt(h.PAXRecords[timeKey], 10, 64); err == nil {
 		n.Touch = time.Unix(seconds, 0)
+	}
+	if nanoseconds, err := strconv.ParseInt(h.PAXRecords[modifiedKey], 10, 64); err == nil {
+		n.Modified = time.Unix(0, nanoseconds)
 	}
 	return n
 }

@@ -48,16 +48,29 @@ func (s Schedule) At(t time.Time) time.Time {
 	return s.start.Add(time.Duration(rank) * step)
 }
 
-// Touch gives files below dir their new times. It ignores errors, because the content is in place
-// and some file systems refuse to set times.
-func (s Schedule) Touch(dir string, files []File) {
+// Touch gives files below dir their new times.
+func (s Schedule) Touch(dir string, files []File) { setTimes(dir, files, s.At) }
+
+// Set gives files below dir the times that they have at the source, but none in the future.
+func Set(dir string, files []File) {
+	now := time.Now()
+	setTimes(dir, files, func(t time.Time) time.Time {
+		if t.After(now) {
+			return now
+		}
+		return t
+	})
+}
+
+// setTimes ignores errors, because the content is in place and some file systems refuse to set times.
+func setTimes(dir string, files []File, newTime func(time.Time) time.Time) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return
 	}
 	defer func() { _ = root.Close() }()
 	for _, f := range files {
-		_ = root.Chtimes(f.Path, time.Time{}, s.At(f.Time))
+		_ = root.Chtimes(f.Path, time.Time{}, newTime(f.Time))
 	}
 }
 

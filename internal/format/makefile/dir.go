@@ -51,7 +51,7 @@ func Renewable(dir string, candidates, copied []filetime.File) []filetime.File {
 	}
 	defer func() { _ = root.Close() }()
 	d := Dir{root}
-	targets := Read(d, d.buildFilesAbove(candidates))
+	targets := d.TargetsAbove(candidates)
 	ordered := map[string]bool{}
 	for _, f := range slices.Concat(candidates, copied) {
 		ordered[f.Path] = true
@@ -70,13 +70,19 @@ func Renewable(dir string, candidates, copied []filetime.File) []filetime.File {
 	})
 }
 
+// TargetsAbove reads the build files that apply to some files.
+func (d Dir) TargetsAbove(files []filetime.File) *Targets { return Read(d, d.buildFilesAbove(files)) }
+
+// HasBuildFile reports whether a build may run in the directory itself.
+func (d Dir) HasBuildFile() bool { return len(d.buildFilesAbove([]filetime.File{{Path: "."}})) > 0 }
+
 // buildFilesAbove lists the build files that apply to some files.
 func (d Dir) buildFilesAbove(files []filetime.File) (found []string) {
 	searched := map[string]bool{}
 	for _, f := range files {
 		for above := path.Dir(f.Path); !searched[above]; above = path.Dir(above) {
 			searched[above] = true
-			for _, name := range append(d.names(above), "workflow/Snakefile") {
+			for _, name := range append(d.Names(above), "workflow/Snakefile") {
 				if file := path.Join(above, name); IsBuildFile(path.Base(file)) && d.Has(file) {
 					found = append(found, file)
 				}
@@ -86,8 +92,8 @@ func (d Dir) buildFilesAbove(files []filetime.File) (found []string) {
 	return found
 }
 
-// names lists a directory. It does not block on a pipe.
-func (d Dir) names(dir string) []string {
+// Names lists a directory. It does not block on a pipe.
+func (d Dir) Names(dir string) []string {
 	f, err := d.Root.OpenFile(dir, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil
@@ -103,7 +109,7 @@ func (d Dir) names(dir string) []string {
 func (d Dir) newestOther(top string, except map[string]bool) (newest time.Time) {
 	searched := 0
 	for dirs := []string{top}; len(dirs) > 0; dirs = dirs[1:] {
-		for _, name := range d.names(dirs[0]) {
+		for _, name := range d.Names(dirs[0]) {
 			file := path.Join(dirs[0], name)
 			if except[file] {
 				continue

@@ -44,12 +44,20 @@ type parser struct {
 	remaining int
 }
 
-// parse returns patterns for the files in a Makefile's rules, relative to its directory.
-func parse(text string, read func(file string) (string, error)) (targets, prerequisites []string) {
+// rules has patterns for the files in a Makefile's rules, relative to its directory.
+type rules struct {
+	targets, prerequisites []string
+	// variableTargets is set if a target's name comes from a variable.
+	variableTargets bool
+}
+
+func parse(text string, read func(file string) (string, error)) rules {
 	p := parser{read: read, included: map[string]bool{}, values: map[string][]string{}, phony: map[string]bool{}}
 	p.file(text)
-	targets = p.patterns(p.targets)
-	return targets, p.patterns(p.prerequisites)
+	r := rules{targets: p.patterns(p.targets)}
+	r.prerequisites = p.patterns(p.prerequisites)
+	r.variableTargets = slices.ContainsFunc(p.targets, func(list string) bool { return strings.Contains(list, "$") })
+	return r
 }
 
 func (p *parser) patterns(lists []string) (patterns []string) {
@@ -131,7 +139,11 @@ func (p *parser) assign(name, left, value string) {
 
 func (p *parser) include(directive, files string) {
 	for file := range strings.FieldsSeq(p.expand(files, place{})) {
-		if p.included[file] || slices.Contains(ruleless, path.Ext(strings.TrimRight(file, anyText))) {
+		suffix := path.Ext(strings.TrimRight(file, anyText))
+		if suffix == ".d" {
+			p.prerequisites = append(p.prerequisites, anyText)
+		}
+		if p.included[file] || slices.Contains(ruleless, suffix) {
 			continue
 		}
 		p.included[file] = true
@@ -241,7 +253,10 @@ var wildcards = strings.NewReplacer("%", anyText, "?", anyText)
 
 // patternsOf converts one expanded word of a rule.
 func patternsOf(word string) []string {
-	if strings.ContainsAny(word, `[\(`) || strings.HasPrefix(word, "/") {
+	if strings.HasPrefix(word, "/") {
+		return []string{absolute}
+	}
+	if strings.ContainsAny(word, `[\(`) {
 		return []string{anyText}
 	}
 	pattern := wildcards.Replace(word)

@@ -17,6 +17,9 @@ const entryCost = 32
 // anyText stands for any text in a pattern, including slashes.
 const anyText = "*"
 
+// absolute is the pattern for any absolute path, which may be inside or outside the tree.
+const absolute = "/" + anyText
+
 // pathSet is a set of clean, slash-separated paths.
 type pathSet struct {
 	names map[string]bool
@@ -28,7 +31,9 @@ type pathSet struct {
 	bytes int
 }
 
-func matchesAll(pattern string) bool { return strings.Trim(pattern, anyText) == "" }
+func matchesAll(pattern string) bool {
+	return pattern == absolute || strings.Trim(pattern, anyText) == ""
+}
 
 func newPathSet() pathSet {
 	return pathSet{names: map[string]bool{}, patterns: map[string][]string{}, dirs: map[string]bool{}}
@@ -68,6 +73,16 @@ func (s *pathSet) has(file string) bool {
 		}
 	}
 	return s.names[file]
+}
+
+// mayHaveBelow reports whether the set may have a path below a directory.
+func (s *pathSet) mayHaveBelow(dir string) bool {
+	for _, parts := range s.patterns {
+		if strings.HasPrefix(dir, parts[0]) {
+			return true
+		}
+	}
+	return s.dirs[dir]
 }
 
 func matches(parts []string, name string) bool {

@@ -45,6 +45,10 @@ type Targets struct {
 	named, needed pathSet
 	// vague has the directories below which any file may be a target.
 	vague map[string]bool
+	// needsUnknown is set if only make can compute a prerequisite, and needsAbsolute if one has an absolute path.
+	needsUnknown, needsAbsolute bool
+	// variableTargets is set if a target's name comes from a variable.
+	variableTargets bool
 	// makeDirs has the directories of the Makefiles.
 	makeDirs map[string]bool
 	// opened has the files that were read, including those that a Makefile includes.
@@ -103,10 +107,10 @@ func (t *Targets) addMakefile(file string, workDirs ...string) {
 		t.vague[dir] = true
 		return
 	}
-	targets, prerequisites := parse(text, func(included string) (string, error) { return t.readText(path.Join(dir, included)) })
+	r := parse(text, func(included string) (string, error) { return t.readText(path.Join(dir, included)) })
 	isVague := false
 	for _, workDir := range workDirs {
-		for _, target := range targets {
+		for _, target := range r.targets {
 			if matchesAll(target) || !t.named.add(workDir, target) {
 				isVague = true
 			}
@@ -115,9 +119,11 @@ func (t *Targets) addMakefile(file string, workDirs ...string) {
 	if isVague {
 		t.vague[dir] = true
 	}
-	for _, prerequisite := range prerequisites {
-		if !matchesAll(prerequisite) {
-			t.needed.add(dir, prerequisite)
+	t.variableTargets = t.variableTargets || r.variableTargets
+	t.needsAbsolute = t.needsAbsolute || slices.Contains(r.prerequisites, absolute)
+	for _, prerequisite := range r.prerequisites {
+		if matchesAll(prerequisite) || !t.needed.add(dir, prerequisite) {
+			t.needsUnknown = true
 		}
 	}
 }
@@ -164,6 +170,24 @@ func (t *Targets) Needs(file string) bool { return t.needed.has(file) }
 
 // NeedsBelow reports whether a rule has a prerequisite whose path starts with a directory.
 func (t *Targets) NeedsBelow(dir string) bool { return t.needed.dirs[dir] }
+
+// NeedsOutside reports whether a rule has a prerequisite that may be outside the tree.
+func (t *Targets) NeedsOutside() bool { return t.needsAbsolute || t.needed.dirs[".."] }
+
+// MayNeed is Needs with the prerequisites that only make could compute, and those of its built-in rules.
+func (t *Targets) MayNeed(file string) bool {
+	suffix := path.Ext(file)
+	isBuiltIn := slices.Contains(builtIn[""], suffix) || slices.Contains(builtIn[".c"], suffix)
+	return t.mayNeedAll() || t.Needs(file) || isBuiltIn && topmost(file, t.makeDirs) != ""
+}
+
+// MayNeedBelow reports whether a rule may have a prerequisite below a directory.
+func (t *Targets) MayNeedBelow(dir string) bool { return t.mayNeedAll() || t.needed.mayHaveBelow(dir) }
+
+func (t *Targets) mayNeedAll() bool { return t.needsUnknown || len(t.vague) > 0 }
+
+// HasVariableTargets reports whether a variable on make's command line can rename a target.
+func (t *Targets) HasVariableTargets() bool { return t.variableTargets }
 
 // topmost returns the highest of dirs that contains a file, or "".
 func topmost(file string, dirs map[string]bool) (top string) {

@@ -106,6 +106,9 @@ func (g *getter) get(ctx context.Context, source, dest string, several bool) err
 	} else {
 		watch.Note(parent + name)
 		err = saveDownload(d, cmp.Or(parent, "./"), name, shown, backups)
+		if err == nil {
+			filecopy.KeepOutdated(parent+name, d.Info.Mtime.AsTime())
+		}
 	}
 	shown.clear()
 	g.app.noteBackups(backups.Finish())
