@@ -26,8 +26,9 @@ func (im *Import) addNote(h *tar.Header) error {
 	if note.Expect != "" {
 		im.expected[p] = strings.Clone(note.Expect)
 	}
+	writable := im.w.writer.floor.CheckWrite("path", p) == nil
 	switch {
-	case im.w.writer.floor.CheckWrite("path", p) != nil:
+	case !writable:
 	case !note.Modified.IsZero():
 		im.dated = append(im.dated, filetime.File{Path: p, Time: note.Modified})
 	case !note.Touch.IsZero():

@@ -12,6 +12,9 @@ import (
 	"skerry.internal/internal/format/makefile"
 )
 
+// maxSearched limits the entries of a project that newestSource looks at.
+const maxSearched = 100_000
+
 // KeepOutdated is for a file that a plain download has written. If that may be an output, and a
 // possible source is newer than the original, the file gets the original's time.
 func KeepOutdated(file string, original time.Time) {
@@ -64,10 +67,16 @@ func outermostBuildDir(name string) string {
 }
 
 // newestSource returns the latest time of the possible sources in root, other than those in except.
+// If root is too large, it returns the current time.
 func newestSource(root *os.Root, targets *makefile.Targets, except map[string]bool) (newest time.Time) {
-	_ = fs.WalkDir(root.FS(), ".", func(file string, e fs.DirEntry, err error) error { // unreadable entries are skipped
+	searched := 0
+	_ = fs.WalkDir(root.FS(), ".", func(file string, e fs.DirEntry, _ error) error { // unreadable entries are skipped
+		searched++
 		switch {
-		case err != nil, file == ".", except[file]:
+		case searched > maxSearched+len(except):
+			newest = time.Now()
+			return fs.SkipAll
+		case e == nil, file == ".", except[file]:
 		case e.IsDir() && !targets.NeedsBelow(file) && (holdsState(e.Name()) || !targets.MayNeedBelow(file)):
 			return fs.SkipDir
 		case !e.IsDir() && targets.MayNeed(file):

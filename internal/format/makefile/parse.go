@@ -109,7 +109,7 @@ func (p *parser) line(line string) {
 	}
 	switch {
 	case slices.Contains(opaque, words[0]), strings.Contains(line, "$(eval"), strings.Contains(line, "${eval"):
-		p.targets = append(p.targets, anyText)
+		p.addUnknownRules()
 	case isAssignment:
 		p.assign(words[len(words)-1], left, value)
 	case words[0] == ".PHONY":
@@ -124,8 +124,14 @@ func (p *parser) line(line string) {
 	case slices.Contains(includes, words[0]):
 		p.include(words[0], strings.Join(words[1:], " "))
 	case strings.HasPrefix(words[0], "$") && !slices.Contains(messages, words[0]): // it may expand to a rule
-		p.targets = append(p.targets, anyText)
+		p.addUnknownRules()
 	}
+}
+
+// addUnknownRules stands for rules that only make can read.
+func (p *parser) addUnknownRules() {
+	p.targets = append(p.targets, anyText)
+	p.prerequisites = append(p.prerequisites, anyText)
 }
 
 // assign takes the text before the equals sign as left.
@@ -148,7 +154,7 @@ func (p *parser) include(directive, files string) {
 		}
 		p.included[file] = true
 		if strings.ContainsAny(file, anyText+`?[\~`) || path.IsAbs(file) || len(p.included) > maxIncludes {
-			p.targets = append(p.targets, anyText)
+			p.addUnknownRules()
 			continue
 		}
 		text, err := p.read(file)
@@ -157,7 +163,7 @@ func (p *parser) include(directive, files string) {
 		case err == nil:
 			p.file(text)
 		case !isOptional || !errors.Is(err, fs.ErrNotExist):
-			p.targets = append(p.targets, anyText)
+			p.addUnknownRules()
 		}
 	}
 }

@@ -81,9 +81,9 @@ func Read(tree Tree, buildFiles []string) *Targets {
 		case isMakefile(name):
 			others = append(others, file)
 		case path.Base(dir) == "workflow": // Snakemake's standard layout, in which it runs one level above
-			t.vague[path.Dir(dir)] = true
+			t.addUnread(path.Dir(dir))
 		default:
-			t.vague[dir] = true
+			t.addUnread(dir)
 		}
 	}
 	for _, file := range others {
@@ -98,13 +98,19 @@ func topFirst(a, b string) int {
 	return cmp.Or(cmp.Compare(strings.Count(a, "/"), strings.Count(b, "/")), cmp.Compare(a, b))
 }
 
+// addUnread stands for a build file whose rules are unknown.
+func (t *Targets) addUnread(dir string) {
+	t.vague[dir] = true
+	t.needsUnknown = true
+}
+
 // addMakefile adds the rules of a Makefile, which make may run in any of workDirs.
 func (t *Targets) addMakefile(file string, workDirs ...string) {
 	dir := path.Dir(file)
 	t.makeDirs[dir] = true
 	text, err := t.readText(file)
 	if err != nil {
-		t.vague[dir] = true
+		t.addUnread(dir)
 		return
 	}
 	r := parse(text, func(included string) (string, error) { return t.readText(path.Join(dir, included)) })
@@ -121,9 +127,11 @@ func (t *Targets) addMakefile(file string, workDirs ...string) {
 	}
 	t.variableTargets = t.variableTargets || r.variableTargets
 	t.needsAbsolute = t.needsAbsolute || slices.Contains(r.prerequisites, absolute)
-	for _, prerequisite := range r.prerequisites {
-		if matchesAll(prerequisite) || !t.needed.add(dir, prerequisite) {
-			t.needsUnknown = true
+	for _, workDir := range workDirs {
+		for _, prerequisite := range r.prerequisites {
+			if matchesAll(prerequisite) || !t.needed.add(workDir, prerequisite) {
+				t.needsUnknown = true
+			}
 		}
 	}
 }
@@ -178,13 +186,11 @@ func (t *Targets) NeedsOutside() bool { return t.needsAbsolute || t.needed.dirs[
 func (t *Targets) MayNeed(file string) bool {
 	suffix := path.Ext(file)
 	isBuiltIn := slices.Contains(builtIn[""], suffix) || slices.Contains(builtIn[".c"], suffix)
-	return t.mayNeedAll() || t.Needs(file) || isBuiltIn && topmost(file, t.makeDirs) != ""
+	return t.needsUnknown || t.Needs(file) || isBuiltIn && topmost(file, t.makeDirs) != ""
 }
 
 // MayNeedBelow reports whether a rule may have a prerequisite below a directory.
-func (t *Targets) MayNeedBelow(dir string) bool { return t.mayNeedAll() || t.needed.mayHaveBelow(dir) }
-
-func (t *Targets) mayNeedAll() bool { return t.needsUnknown || len(t.vague) > 0 }
+func (t *Targets) MayNeedBelow(dir string) bool { return t.needsUnknown || t.needed.mayHaveBelow(dir) }
 
 // HasVariableTargets reports whether a variable on make's command line can rename a target.
 func (t *Targets) HasVariableTargets() bool { return t.variableTargets }

@@ -76,6 +76,26 @@ func TestTargetsIncludeWhatMakeBuilds(t *testing.T) {
 	}
 }
 
+func TestAnyFileMayBeNeededOnlyIfAPrerequisiteIsUnknown(t *testing.T) {
+	for text, want := range map[string]bool{
+		"out: in":                 false,
+		"$(shell echo out): in":   false,
+		"out: $(shell echo in)":   true,
+		"out: in /data/in":        true,
+		"out: in\n-include out.d": true,
+		"$(eval out: in)":         true,
+		"include $(shell echo a)": true,
+	} {
+		targets := Read(oneText(text), []string{"Makefile"})
+		if !targets.MayNeed("in") || targets.MayNeed("other") != want || targets.MayNeedBelow("data") != want {
+			t.Errorf("%q: in must be needed, and other files: %v", text, want)
+		}
+	}
+	if !Read(oneText(""), []string{"Snakefile"}).MayNeed("other") {
+		t.Error("a Snakefile may need any file")
+	}
+}
+
 func openDir(t *testing.T, dir string) Dir {
 	t.Helper()
 	root, err := os.OpenRoot(dir)
