@@ -32,8 +32,8 @@ const (
 )
 
 // TestMakeTrustsNoStaleOutput lets a laptop and an agent edit and build one project with make, between
-// syncs of the project or a subdirectory in both directions. Some syncs are killed, and then repeated. rsync makes each copy too, between
-// replicas of the two sides.
+// syncs of the project or a subdirectory in both directions. Some syncs are killed, and then repeated.
+// rsync makes each copy too, between replicas of the two sides.
 //
 //skerry:test slow
 func TestMakeTrustsNoStaleOutput(t *testing.T) {
@@ -127,7 +127,9 @@ func (m *copyModel) replicate(s *site) (dir string) {
 
 // staleAfterRsync copies dir between two replicas. It leaves out the ignored file, and those in which synced still differs from the source.
 func (m *copyModel) staleAfterRsync(from, to, dir string, synced *site) []string {
-	const copyShared = `{ find "$3" -type d; echo "$1" | sha256sum -c 2>/dev/null | sed -n 's/: OK$//p'; } | rsync -a --checksum --no-implied-dirs --files-from=- . "$2"`
+	// Without --modify-window, rsync does not set a time that differs by less than a second.
+	const copyShared = `{ find "$3" -type d; echo "$1" | sha256sum -c 2>/dev/null | sed -n 's/: OK$//p'; } |
+		rsync -a --checksum --modify-window=-1 --no-implied-dirs --files-from=- . "$2"`
 	sums := synced.sh("test ! -d " + dir + " || find " + dir + " -type f ! -name big -exec sha256sum {} +")
 	m.shell(from, copyShared, strings.TrimSpace(sums), to, dir)
 	return strings.Fields(m.shell(to, staleOutputs))
