@@ -137,3 +137,29 @@ func TestI10ImagesWithoutNamesCountTowardTheirFamily(t *testing.T) {
 	_, err = derive(family, "ann", fits)
 	must(t, err)
 }
+
+func TestI10ShortEntriesOfAConfigurationCountWithTheirMemory(t *testing.T) {
+	t.Parallel()
+	const entries, stringHeader = 9000, 16
+	empty, labels := make([]string, entries), map[string]string{}
+	for i := range entries {
+		labels[fmt.Sprint(i)] = ""
+	}
+	for name, c := range map[string]struct {
+		config  *skerryv1.ImageConfig
+		strings int64
+	}{
+		"cmd":    {&skerryv1.ImageConfig{Cmd: empty}, entries},
+		"check":  {&skerryv1.ImageConfig{HealthCheck: &skerryv1.HealthCheck{Test: append([]string{"CMD", "x"}, empty...)}}, entries},
+		"labels": {&skerryv1.ImageConfig{Labels: labels}, 2 * entries},
+	} {
+		f := newFixture(t)
+		f.upload("ann", "app", small(t, "x"))
+		_, err := f.Tag(t.Context(), "ann", &skerryv1.TagImageRequest{Image: "app", Config: c.config})
+		must(t, err)
+		f.catalog.memory.limit = c.strings * stringHeader
+		if f.AdmitImage(t.Context(), "ann") == nil {
+			t.Errorf("%s: the image counts for less than its strings take", name)
+		}
+	}
+}

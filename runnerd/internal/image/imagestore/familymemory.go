@@ -10,6 +10,7 @@ import (
 	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/format/units"
 	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 const (
@@ -18,6 +19,8 @@ const (
 	maxFamilyMemory = 512 << 20
 	// imageMemory and blobMemory estimate the live heap of an image and of each of its blobs. The process grows by about twice that.
 	imageMemory, blobMemory = 2 << 10, 512
+	// entryMemory is what a label or an item of a list in a configuration takes, apart from its text.
+	entryMemory = 64
 )
 
 // familyMemory estimates the memory that each agent's images take. The catalog's mu guards it.
@@ -34,10 +37,20 @@ func newFamilyMemory() familyMemory {
 
 // count adds an image if change is 1, and removes it if change is -1.
 func (m familyMemory) count(img *image, change int64) {
-	m.byAgent[img.Agent] += change * int64(imageMemory+blobMemory*len(img.blobs)+proto.Size(img.fixed))
+	size := imageMemory + blobMemory*len(img.blobs) + proto.Size(img.fixed) + entryMemory*countEntries(img.fixed.GetConfig())
+	m.byAgent[img.Agent] += change * int64(size)
 	if m.byAgent[img.Agent] == 0 {
 		delete(m.byAgent, img.Agent)
 	}
+}
+
+func countEntries(c *skerryv1.ImageConfig) int {
+	count := len(c.GetLabels())
+	for _, list := range [][]string{c.GetEnv(), c.GetEntrypoint(), c.GetCmd(), c.GetShell(), c.GetOnBuild(),
+		c.GetHealthCheck().GetTest(), c.GetExposedPorts(), c.GetVolumes()} {
+		count += len(list)
+	}
+	return count
 }
 
 // of returns the sum for the family of an agent, and remembers that the agent belongs to it.
