@@ -187,18 +187,28 @@ path = "/exec/" + call("POST", "/containers/polled/exec", {"Cmd": ["sh", "-c", o
 call("POST", path + "/start", {"Detach": True})
 assert call("GET", path + "/json")["Running"]
 `)
+	devtest.WriteFile(t, shell.Dir+"/sdk.py", `import docker, os
+client, server = docker.from_env(), ["sh", "-c", os.environ["server"]]
+client.containers.get("sdk").exec_run(server, detach=True)
+polled = client.api.exec_create("sdk-polled", server)
+client.api.exec_start(polled, detach=True)
+for _ in range(2):
+    assert client.api.exec_inspect(polled)["Running"]
+`)
 	devtest.WriteFile(t, shell.Dir+"/task", `export server='cat /data/0 >/dev/null; touch /up; while :; do sleep 1; done'
-		for name in stopped removed left polled; do docker run -d --name $name app sleep 1000; docker exec $name sleep 0; done
+		for name in stopped removed left polled sdk sdk-polled; do docker run -d --name $name app sleep 1000; docker exec $name sleep 0; done
 		kill -STOP $lender; trap 'kill -CONT $lender' EXIT
 		for name in stopped removed left; do docker exec -d $name sh -c "$server"; done
-		python3 poll.py
+		python3 poll.py; `+dockertest.Python+` sdk.py
 		docker exec polled sh -c 'timeout -s KILL 3 cat /data/0; true'; kill -CONT $lender
-		for name in stopped removed left polled; do docker exec $name sh -c 'until test -e /up; do sleep 0.2; done'; done
+		for name in stopped removed left polled sdk sdk-polled; do docker exec $name sh -c 'until test -e /up; do sleep 0.2; done'; done
 		docker stop -t 1 stopped; docker rm -f removed`)
 	out := shell.Shell(`skerry docker --fail-on-fault -- sh -e task 2>&1 || echo "exit $?"`)
-	devtest.WantTexts(t, out, "none was hit by the cluster", "4 waited long", "1 of those may have missed a deadline", "exit 75")
-	_, rest, _ := strings.Cut(out, "\n  polled ")
-	if line, _, _ := strings.Cut(rest, "\n"); !strings.HasSuffix(line, "may have cut it off") {
-		t.Errorf("the polled exec has no deadline:\n%s", out)
+	devtest.WantTexts(t, out, "none was hit by the cluster", "6 waited long", "2 of those may have missed a deadline", "exit 75")
+	for _, name := range []string{"polled", "sdk-polled"} {
+		_, rest, _ := strings.Cut(out, "\n  "+name+" ")
+		if line, _, _ := strings.Cut(rest, "\n"); !strings.HasSuffix(line, "may have cut it off") {
+			t.Errorf("the exec in %s has no deadline:\n%s", name, out)
+		}
 	}
 }

@@ -41,6 +41,8 @@ type exec struct {
 	started atomic.Bool
 	// polled is set if a client has inspected it while it ran, which is how a client waits for a detached exec.
 	polled atomic.Bool
+	// inspected is set after the first inspection while it ran.
+	inspected atomic.Bool
 	// execution is set when submitted is closed, and result when done is.
 	submitted, done chan struct{}
 	execution       string
@@ -287,7 +289,10 @@ func (e *exec) inspect(w http.ResponseWriter, r *http.Request) error {
 		state.Running = e.started.Load()
 	}
 	if state.Running {
-		e.notePolled()
+		// The Python SDK's exec_run inspects each exec once, even a detached one for which nobody waits.
+		if repeated := e.inspected.Swap(true); repeated || !protocol.FromPython(r) {
+			e.notePolled()
+		}
 		<-e.submitted
 		res, err := protocol.Call(r.Context(), e.b.t.cfg.API.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: e.execution})
 		if err != nil {
