@@ -110,6 +110,31 @@ RUN --mount=type=cache,target=/c,sharing=locked test -e /c/filled$N && mkdir /c/
 		kill $first; wait $first || true; echo "exit $code, $(grep '^locked\|^mkdir' log2)"`, "exit 0, locked\n")
 }
 
+func TestAStepThatRunsAgainDoesNotUndoLaterSteps(t *testing.T) {
+	t.Parallel()
+	const c, d = " --mount=type=cache,target=/c", " --mount=type=cache,target=/d,sharing=locked"
+	u := userOf(t, devtest.NewApart(t, "", "one"), "one")
+	u.Dockerfile(`FROM busybox:1 AS other
+ARG HOLD
+RUN` + d + ` echo holding; sleep 1000
+FROM busybox:1 AS filler
+RUN` + c + d + ` echo first >/c/v
+RUN` + c + ` echo second >/c/v
+ARG READ
+FROM filler AS both
+RUN` + c + d + ` echo saw $(cat /c/v) $READ
+FROM filler AS only-d
+RUN` + d + ` echo saw nothing $READ
+FROM filler AS only-c
+RUN` + c + ` echo saw $(cat /c/v) $READ
+`)
+	// Each build that holds /d gives the next one a new directory for it, which the first step must fill.
+	u.Expect(`build() { skerry image build --target $1 --build-arg READ=$2 . >log 2>&1 || cat log; grep '^saw' log; }
+		hold() { skerry image build --target other --build-arg HOLD=$1 . >log$1 2>&1 & until grep -qs ^holding log$1; do kill -0 $!; sleep 0.1; done; }
+		build both 1; hold a; build both 2; hold b; build only-d 3; build only-c 4
+		kill $(jobs -p); wait`, "saw second 1\nsaw second 2\nsaw nothing 3\nsaw second 4\n")
+}
+
 // pausedBuild starts a build in the background, and waits until it is between its two cache mounts. resume lets it continue.
 const pausedBuild = `skerry image build $flags --build-arg N=a . >log 2>&1 & build=$!
 	until grep -qs ^paused log; do kill -0 $build; sleep 0.1; done

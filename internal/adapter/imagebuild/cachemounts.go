@@ -16,7 +16,7 @@ import (
 type cacheMounts struct {
 	// held is keyed by Mount.cacheKey.
 	held map[string]*heldCache
-	// steps are the finished steps that have a cache mount, in order.
+	// steps are the finished steps that have a cache mount, in order. Their names differ.
 	steps []cacheStep
 	// cleared are the volumes that NoCache has emptied.
 	cleared []string
@@ -29,8 +29,16 @@ type cacheStep struct {
 	name string
 	// from is the stage before the step.
 	from *Stage
-	// cached is set if this build has taken the step's result from the cache.
-	cached bool
+	// mayFail is set if its files may already be in the mounts when it runs again: this build has taken
+	// its result from the cache, or an earlier step has run again after it.
+	mayFail bool
+}
+
+// add ignores a step that an earlier stage also has.
+func (c *cacheMounts) add(t cacheStep) {
+	if !slices.ContainsFunc(c.steps, func(known cacheStep) bool { return known.name == t.name }) {
+		c.steps = append(c.steps, t)
+	}
 }
 
 // cacheKey identifies a cache mount's directory within a build.
@@ -110,14 +118,11 @@ func (b *Builder) runAfterEarlier(ctx context.Context, runner string, t cacheSte
 			return nil, fmt.Errorf("mount %s: %w", m.Target, err)
 		}
 	}
-	for i, e := range earlier {
-		lacks, err := b.lacksFilesOf(ctx, t, e)
-		if err == nil && lacks {
-			err = b.runAgain(ctx, runner, e, earlier[:i])
-		}
-		if err != nil {
-			return nil, fmt.Errorf("fill the cache mount again: %w", err)
-		}
+	if err := b.fillAgain(ctx, runner, t, earlier); err != nil {
+		return nil, fmt.Errorf("fill the cache mount again: %w", err)
+	}
+	if err := b.forgetLater(ctx, t, b.caches.steps[len(earlier):]); err != nil {
+		return nil, err
 	}
 	t.runner = runner
 	image, err := t.from.execute(ctx, t.step)
@@ -127,15 +132,34 @@ func (b *Builder) runAfterEarlier(ctx context.Context, runner string, t cacheSte
 	return image, b.noteFilled(ctx, t, image)
 }
 
+// fillAgain runs earlier steps until a step's cache mounts have the files of all.
+func (b *Builder) fillAgain(ctx context.Context, runner string, t cacheStep, earlier []cacheStep) error {
+	for i := 0; i < len(earlier); {
+		lacks, err := b.lacksFilesOf(ctx, t, earlier[i])
+		if err != nil {
+			return err
+		}
+		if !lacks {
+			i++
+			continue
+		}
+		if err := b.runAgain(ctx, runner, earlier[i], earlier[:i]); err != nil {
+			return err
+		}
+		i = 0 // the steps that it needed may have overwritten the files of one that was already checked
+	}
+	return nil
+}
+
 // runAgain runs an earlier step for the files that it writes to its cache mounts.
 func (b *Builder) runAgain(ctx context.Context, runner string, t cacheStep, earlier []cacheStep) error {
 	b.Report("running an earlier step again, because the cache mount on runner " + runner + " lacks its files")
 	_, err := b.runAfterEarlier(ctx, runner, t, earlier)
 	exit, exited := errors.AsType[*ExitError](err)
-	if !exited || !t.cached {
+	if !exited || !t.mayFail {
 		return err
 	}
-	// Docker never runs a cached step, so its failure must not end the build. It may fail
+	// Docker would not run the step now, so its failure must not end the build. It may fail
 	// just because the files are there after all, as git clone does.
 	b.Report("warning: the cache mount may lack the files of that step: " + exit.Error())
 	for _, m := range t.caches() {

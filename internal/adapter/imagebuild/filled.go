@@ -34,6 +34,26 @@ func (b *Builder) noteFilled(ctx context.Context, t cacheStep, image *skerryv1.I
 	return nil
 }
 
+// forgetLater must precede a step that runs again. That may overwrite what the later steps have
+// written to its cache mounts, so they no longer count as having run with those volumes.
+func (b *Builder) forgetLater(ctx context.Context, t cacheStep, later []cacheStep) error {
+	for _, m := range t.caches() {
+		c := b.caches.held[m.cacheKey()]
+		for i, l := range later {
+			mayHaveRun := c.filledBy[l.name] || !c.isNew
+			if m.ReadOnly || !l.writesTo(m.cacheKey()) || !mayHaveRun {
+				continue
+			}
+			later[i].mayFail = l.mayFail || c.filledBy[l.name]
+			delete(c.filledBy, l.name)
+			if err := b.deleteName(ctx, filledName(l, c)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // forgetFilled deletes the records of an earlier volume with the same name. It must precede the
 // creation of the new one, because other builds trust the records of a volume that exists.
 func (b *Builder) forgetFilled(ctx context.Context, volume string) error {
@@ -57,14 +77,22 @@ func (b *Builder) deleteNames(ctx context.Context, images []*skerryv1.Image, pre
 			if !strings.HasPrefix(name, prefix) {
 				continue
 			}
-			_, err := call(ctx, b, b.images().DeleteImage, &skerryv1.DeleteImageRequest{Image: name})
-			if err != nil && connect.CodeOf(err) != connect.CodeNotFound { // another build may have deleted it
+			if err := b.deleteName(ctx, name); err != nil {
 				return deleted, err
 			}
 			deleted++
 		}
 	}
 	return deleted, nil
+}
+
+// deleteName accepts a name that does not exist, because another build may have deleted it.
+func (b *Builder) deleteName(ctx context.Context, name string) error {
+	_, err := call(ctx, b, b.images().DeleteImage, &skerryv1.DeleteImageRequest{Image: name})
+	if connect.CodeOf(err) == connect.CodeNotFound {
+		return nil
+	}
+	return err
 }
 
 // lacksFilesOf reports whether an earlier step writes to one of t's cache mounts, and has not run with the volume that t gets.

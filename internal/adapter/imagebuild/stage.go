@@ -167,7 +167,7 @@ func (s *Stage) apply(ctx context.Context, t step) (err error) {
 		return err
 	}
 	if len(t.caches()) > 0 {
-		b.caches.steps = append(b.caches.steps, cacheStep{step: t, name: name, from: s.Clone(), cached: cached})
+		b.caches.add(cacheStep{step: t, name: name, from: s.Clone(), mayFail: cached})
 	}
 	s.image, s.missing = image, nil
 	return nil
