@@ -146,6 +146,14 @@ func TestI12FailOnFaultCountsDeadlinesThatKillNoCommand(t *testing.T) {
 		docker exec abandoned touch /left
 		until skerry exec list --limit 200 | grep -q 'completed.*sh -c'; do sleep 0.2; done
 
+		docker run --name left app sh -c "$slow; echo waited; until [ -e /left ]; do sleep 0.1; done; echo done" >left.log & client=$!
+		until grep -q waited left.log; do sleep 0.2; done; kill -KILL $client; wait $client || true
+		docker cp left.log left:/left; docker wait left
+
+		docker run --name service app sh -c "trap 'exit 0' TERM; $slow; echo waited; sleep 1000 & wait" >service.log & client=$!
+		until grep -q waited service.log; do sleep 0.2; done; kill -KILL $client; wait $client || true
+		docker stop service
+
 		docker run -d --name attended app sleep 1000
 		docker exec -i attended sh -c "$slow; true" </dev/null
 
@@ -159,8 +167,8 @@ func TestI12FailOnFaultCountsDeadlinesThatKillNoCommand(t *testing.T) {
 		docker run -d --name init --init app sh -c "$slow; touch /up; exec sleep 1000"
 		until docker cp init:/up up 2>/dev/null; do sleep 0.2; done; docker stop init`)
 	out := shell.Shell(`skerry docker --fail-on-fault -- sh -e task 2>&1 || echo "exit $?"`)
-	devtest.WantTexts(t, out, "none was hit by the cluster", "5 waited long", "3 of those may have missed a deadline", "exit 75")
-	for name, want := range map[string]bool{"abandoned": true, "attended": false, "unhealthy": true, "recovered": false, "init": true} {
+	devtest.WantTexts(t, out, "none was hit by the cluster", "7 waited long", "4 of those may have missed a deadline", "exit 75")
+	for name, want := range map[string]bool{"abandoned": true, "left": true, "service": false, "attended": false, "unhealthy": true, "recovered": false, "init": true} {
 		_, rest, _ := strings.Cut(out, "\n  "+name+" ")
 		line, _, _ := strings.Cut(rest, "\n")
 		if strings.HasSuffix(line, "may have cut it off") != want {

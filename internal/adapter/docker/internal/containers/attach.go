@@ -69,11 +69,26 @@ func followRun(b *box, now *record, conn *streams.Conn, out *streams.Output, std
 		}
 		runs, out.Cursor = next.Runs[:len(runs)+1], 0
 	}
-	if _, err := conn.Serve(b.ctx, b.t.cfg.API, runs[len(runs)-1], out, stdin && c.OpenStdin, c.StdinOnce && !c.Tty); err != nil {
+	run := runs[len(runs)-1]
+	_, err := conn.Serve(b.ctx, b.t.cfg.API, run, out, stdin && c.OpenStdin, c.StdinOnce && !c.Tty)
+	abandoned := (out.Stdout || out.Stderr) && conn.ClientLeft()
+	if err != nil && !abandoned {
 		return err
 	}
-	_, err := b.awaitEnd(b.ctx, now) // a client may read the exit code next
-	return err
+	ended, endErr := b.awaitEnd(b.ctx, now) // a client may read the exit code next
+	if endErr == nil && abandoned {
+		reportAbandonedRun(b, ended.Instance, run)
+	}
+	return cmp.Or(err, endErr)
+}
+
+// reportAbandonedRun takes a run that has ended after its client left. It skips
+// one that was stopped, because only the runner knows whether that was a service.
+func reportAbandonedRun(b *box, instance, run string) {
+	res, err := protocol.Call(b.ctx, b.t.cfg.API.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: run})
+	if v := res.GetExecution().GetVerdict(); err == nil && v.GetKind() == skerryv1.VerdictExited {
+		b.t.cfg.Faults.ReportAbandoned(b.ctx, instance, v)
+	}
 }
 
 // replay skips the earlier runs that the runner no longer has.
