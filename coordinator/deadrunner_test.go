@@ -289,6 +289,28 @@ func TestAStartThatNothingCanServeFailsAtOnce(t *testing.T) {
 			refused(t, ann, &startRequest{Npu: 2}, "npu", false)
 		})
 	})
+	t.Run("a runner that has not found its chips yet", func(t *testing.T) {
+		virtual(t, func(t *testing.T) {
+			s := startSite(t, 1, "a", "b")
+			report := func(scanning bool) {
+				h := s.hosts["a"]
+				h.Report(&skerryv1.WatchWorkspacesResponse{Inventory: true, Capacity: &skerryv1.Capacity{}, Instances: h.Instances,
+					Scheduling: &skerryv1.SchedulingReport{Scanning: scanning}})
+				waittest.Until(t, "the report", func() bool { return s.leader().links.Get("a").Inventory().Scheduling.GetScanning() == scanning })
+			}
+			report(true)
+			ann := s.tenant("ann").instanceAPI
+			for _, runner := range []string{"", "a"} {
+				if _, err := ann.try(&startRequest{Npu: 1, Runner: runner}); !instanceio.LacksCapacity(err) {
+					t.Errorf("with the runner %q, want a wait: %v", runner, err)
+				}
+			}
+			refused(t, ann, &startRequest{Npu: 1, Runner: "b"}, "npu", false)
+			refused(t, ann, labels(), "runnerSelector", false)
+			report(false)
+			refused(t, ann, chips(), "npu", false)
+		})
+	})
 	t.Run("pools", func(t *testing.T) {
 		virtual(t, func(t *testing.T) {
 			s := startPoolSite(t, 1)

@@ -197,6 +197,18 @@ func (k *Keeper) Scanned(ctx context.Context) error {
 	return nil
 }
 
+// Scanning reports whether Scanned would wait.
+func (k *Keeper) Scanning() bool {
+	for _, s := range k.scans {
+		select {
+		case <-s.done:
+		default:
+			return true
+		}
+	}
+	return false
+}
+
 // Check is an error of Queue.Add, or nil, for a request that is not queued yet.
 func (k *Keeper) Check(ctx context.Context, r Request) error {
 	if err := k.Scanned(ctx); err != nil {

@@ -38,6 +38,9 @@ func TestAttachReportsTheChipsOfASlowTool(t *testing.T) {
 			t.Errorf("devices are %v, want 2 chips; faults: %v", devices, d.device.Devices.Faults())
 		}
 	}
+	if inventory.GetScheduling().GetScanning() {
+		t.Error("the runner reports that it is still scanning")
+	}
 	if inventory.GetCapacity() == nil || inventory.GetGangs() == nil || inventory.GetRoom() == nil || res.GetInstances() == nil ||
 		!slices.Contains(inventory.GetServes(), skerryv1.PermissionNPU) {
 		t.Errorf("the inventory is incomplete: %v", res)
@@ -46,8 +49,12 @@ func TestAttachReportsTheChipsOfASlowTool(t *testing.T) {
 
 func TestRunnerAttachesWhileItsDeviceToolHangs(t *testing.T) {
 	d, attached, _ := runWithWaitingTool(t, time.Millisecond)
-	if devices := (<-attached).GetInventory().GetDevices(); len(devices) != 1 || devices[0].GetCount() != 0 {
+	inventory := (<-attached).GetInventory()
+	if devices := inventory.GetDevices(); len(devices) != 1 || devices[0].GetCount() != 0 {
 		t.Errorf("devices are %v, want 0 chips", devices)
+	}
+	if !inventory.GetScheduling().GetScanning() {
+		t.Error("the runner does not report that it is still scanning")
 	}
 	if faults := d.device.Devices.Faults(); len(faults) > 0 {
 		t.Errorf("the runner waited until the tool had failed: %v", faults)

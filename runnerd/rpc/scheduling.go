@@ -36,6 +36,7 @@ func (s scheduling) report() *skerryv1.SchedulingReport {
 	if s.devices == nil {
 		return out
 	}
+	out.Scanning = s.devices.Scanning() // first, because the scan can end at any time
 	for _, d := range s.devices.Devices() {
 		addChip(out, d)
 	}

@@ -42,8 +42,10 @@ type SchedulingReport struct {
 	// The network policies of commands, and those of them that every token may name.
 	Networks       []string `protobuf:"bytes,11,rep,name=networks,proto3" json:"networks,omitempty"`
 	PublicNetworks []string `protobuf:"bytes,12,rep,name=public_networks,json=publicNetworks,proto3" json:"public_networks,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The first scan of devices has not ended, so chips may be incomplete.
+	Scanning      bool `protobuf:"varint,13,opt,name=scanning,proto3" json:"scanning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SchedulingReport) Reset() {
@@ -158,6 +160,13 @@ func (x *SchedulingReport) GetPublicNetworks() []string {
 		return x.PublicNetworks
 	}
 	return nil
+}
+
+func (x *SchedulingReport) GetScanning() bool {
+	if x != nil {
+		return x.Scanning
+	}
+	return false
 }
 
 // ChipGroup counts a runner's chips of one kind and model.
@@ -390,7 +399,7 @@ var File_skerry_v1_runnerschedule_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerschedule_proto_rawDesc = "" +
 	"\n" +
-	"\x1eskerry/v1/runnerschedule.proto\x12\tskerry.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\x04\n" +
+	"\x1eskerry/v1/runnerschedule.proto\x12\tskerry.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x97\x05\n" +
 	"\x10SchedulingReport\x12*\n" +
 	"\x05chips\x18\x01 \x03(\v2\x14.skerry.v1.ChipGroupR\x05chips\x12,\n" +
 	"\x06claims\x18\x02 \x03(\v2\x14.skerry.v1.ChipClaimR\x06claims\x125\n" +
@@ -404,7 +413,8 @@ const file_skerry_v1_runnerschedule_proto_rawDesc = "" +
 	"\farchitecture\x18\n" +
 	" \x01(\tR\farchitecture\x12\x1a\n" +
 	"\bnetworks\x18\v \x03(\tR\bnetworks\x12'\n" +
-	"\x0fpublic_networks\x18\f \x03(\tR\x0epublicNetworks\x1a:\n" +
+	"\x0fpublic_networks\x18\f \x03(\tR\x0epublicNetworks\x12\x1a\n" +
+	"\bscanning\x18\r \x01(\bR\bscanning\x1a:\n" +
 	"\fWeightsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"w\n" +

@@ -3,10 +3,10 @@ package links
 import raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 
 // Chips returns how many chips the runner has reported, including those that are out of service.
-// It returns nil if the runner has not reported its capacity.
+// It returns nil if the runner has not reported its capacity, or has not found its chips yet.
 func (l *Link) Chips() *uint32 {
 	inventory := l.Inventory()
-	if inventory.Capacity == nil {
+	if inventory.Capacity == nil || inventory.Scheduling.GetScanning() {
 		return nil
 	}
 	var offered, installed uint32

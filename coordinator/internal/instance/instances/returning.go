@@ -20,7 +20,7 @@ const restartTime = time.Minute
 var whileDown = fit.Instance.Without(fit.Down, fit.NPU)
 
 // awaitReturn returns an error that keeps a start waiting, if a permanent runner that might take it is likely to
-// reconnect. Otherwise it returns nil. Pools replace their pilots, and have their own wait.
+// reconnect, or to find its chips. Otherwise it returns nil. Pools replace their pilots, and have their own wait.
 func (s *Scheduler) awaitReturn(ctx context.Context, q *search, d decision) error {
 	if q.noPlace {
 		return nil
@@ -32,8 +32,13 @@ func (s *Scheduler) awaitReturn(ctx context.Context, q *search, d decision) erro
 	fromListener := (via == origin.Docker || via == origin.E2B) && anyRunner && someUp
 	waits := q.turn.HasWaited() || fromCLI || fromListener
 	for _, h := range s.candidates(ctx, q, s.everyRunner(q)) {
-		if h.Pilot || !s.mayReturn(h.Name) || !whileDown.Fits(&h.Host, &q.Work) || s.lacksChips(h.Name, q.Work.NPU) {
+		scanning := q.Work.NPU > 0 && s.isScanning(h.Name)
+		absent := scanning || s.mayReturn(h.Name)
+		if h.Pilot || !absent || !whileDown.Fits(&h.Host, &q.Work) || s.lacksChips(h.Name, q.Work.NPU) {
 			continue
+		}
+		if scanning {
+			return notScanned(h.Name)
 		}
 		// A leader that the runner has yet to reach cannot know whether the start waited for it under the last one.
 		if waits || s.Links.Census(h.Name) == nil {
@@ -53,13 +58,26 @@ func (s *Scheduler) mayReturn(name string) bool {
 	return r.GetState() == skerryv1.RunnerUp || s.Store.Now().Sub(r.GetChanged().AsTime()) < restartTime
 }
 
+// isScanning reports whether a runner has connected before its first scan of devices has ended.
+func (s *Scheduler) isScanning(name string) bool {
+	l := s.Links.Get(name)
+	return l != nil && l.Inventory().Scheduling.GetScanning()
+}
+
+func notScanned(runner string) error {
+	return lackOfCapacity(fmt.Sprintf("runner %q has not found its chips yet", runner))
+}
+
 // notReconnected returns an error that the start's client repeats. Every CLI repeats a lack of capacity, but
 // an outage only after such a wait. Other clients with a key repeat an outage.
 func notReconnected(runner string, repeatsOutage bool) error {
 	if repeatsOutage {
 		return rpcerr.Unreachable(runner)
 	}
-	message := fmt.Sprintf("runner %q has not reconnected yet", runner)
+	return lackOfCapacity(fmt.Sprintf("runner %q has not reconnected yet", runner))
+}
+
+func lackOfCapacity(message string) error {
 	e := problem.Limit("", message, "repeat the call")
 	e.Message = message
 	return e.Retry()
