@@ -87,6 +87,26 @@ func TestLocalFilesTravelByPath(t *testing.T) {
 	l.sh("cd allowed; grep new out/t.csv; grep second a/b/t.csv; test -z \"$(find . -name '.skerry-get-*')\"")
 }
 
+func TestOneCopiedOutputHidesNoEditFromMake(t *testing.T) {
+	t.Parallel()
+	d := devtest.Shared(t)
+	c, token := d.Agent("ann")
+	l := newLaptop(t, d, token)
+	const project = "mkdir p; cd p; echo 'out: in; cp in out' >Makefile; touch in; "
+	c.Sh(t, project+"echo theirs >out; touch -d 2020-01-01 out")
+	l.sh("cd allowed; " + project)
+	l.Answers("download_files", `{"path": "p/out", "local_path": "p/out"}`, "downloaded")
+	l.sh("cd allowed/p; test in -nt out; echo mine >out; touch -d 2020-01-02 out")
+	for _, prepare := range []string{"true", "rm p/out"} {
+		c.Sh(t, prepare)
+		l.Answers("upload_files", `{"local_path": "p/out", "path": "p/out"}`, "p/out has 5 bytes")
+		c.Sh(t, "cd p; if test in -nt out; then echo outdated; else echo current; fi >state")
+		if got := c.Read(t, "p/state"); got != "outdated\n" {
+			t.Errorf("after %q, the uploaded output is %s", prepare, got)
+		}
+	}
+}
+
 func TestDownloadNamesFilesThatLoseProtection(t *testing.T) {
 	t.Parallel()
 	d := devtest.Shared(t)

@@ -23,10 +23,13 @@ const (
 	addIgnored = "mkdir -p m; echo big0 >m/big"
 	// hideRules leaves a Makefile from which Skerry cannot tell the outputs.
 	hideRules = `cd m; mv Makefile rules; echo 'include $(shell echo rules)' >Makefile`
+	// renameRules leaves no Makefile at all, and anyRules lets make use whichever there is.
+	renameRules = "cd m; mv Makefile rules"
+	anyRules    = `make() { if test -e Makefile; then command make "$@"; else command make -f rules "$@"; fi; }; `
 	// tick lets the kernel's coarse clock advance, as make itself requires between an edit and a build.
 	tick = "sleep 0.02"
 	// staleOutputs prints the outputs that make trusts, although the present sources give other bytes.
-	staleOutputs = `cd m; check() { if make -sq $1; then $2 | cmp -s - ${3:-$1} || echo $1; fi; }
+	staleOutputs = anyRules + `cd m; check() { if make -sq $1; then $2 | cmp -s - ${3:-$1} || echo $1; fi; }
 		check mid 'cat a'; check out 'cat a b'; check total 'cat data/*.csv'; check site 'cat b' site/page
 		check list 'ls data'; check stamped 'cat c'; check res/copy 'cat a'; check large 'cat big'`
 )
@@ -48,7 +51,7 @@ func TestMakeTrustsNoStaleOutput(t *testing.T) {
 			m.do(workspace, addIgnored)
 			hidden := seed%3 == 2
 			if hidden {
-				m.do(laptop, hideRules)
+				m.do(laptop, []string{hideRules, renameRules}[seed/6%2])
 			}
 			if seed%2 == 0 {
 				m.do(laptop, "cd m; make -s")
@@ -76,7 +79,7 @@ func (m *copyModel) work() string {
 
 func (m *copyModel) do(s *site, script string) {
 	m.log = append(m.log, s.name+": "+script)
-	s.sh("set -e; " + tick + "; " + script + "; " + tick)
+	s.sh(anyRules + "set -e; " + tick + "; " + script + "; " + tick)
 }
 
 // syncProject requires that no output is staler than after rsync. Unless the rules are hidden, mid and out are never stale.

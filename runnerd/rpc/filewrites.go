@@ -4,11 +4,14 @@ import (
 	"context"
 	"io"
 	"slices"
+	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/cas"
 	"skerry.internal/internal/api/action"
+	"skerry.internal/internal/base/filetime"
+	"skerry.internal/internal/format/makefile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/workspace"
@@ -131,8 +134,22 @@ func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[sker
 		return nil, err
 	}
 	received := staged.Bytes
-	file, snapshot, err := changeFile(ctx, w, header.GetConcurrent(), write.Path, "upload:"+write.Path, func() error { return staged.Install(ctx, write) })
+	file, snapshot, err := changeFile(ctx, w, header.GetConcurrent(), write.Path, "upload:"+write.Path, func() error {
+		err := staged.Install(ctx, write)
+		if err == nil && header.Modified != nil {
+			keepOutdated(w, write, header.Modified.AsTime())
+		}
+		return err
+	})
 	return answer(&skerryv1.UploadFileResponse{BytesWritten: uint64(received), File: file, Snapshot: snapshot}, err)
+}
+
+// keepOutdated gives an uploaded file its original time if it is an outdated target of make.
+func keepOutdated(w *workspace.Workspace, write workspace.Write, original time.Time) {
+	file, err := w.Check(write)
+	if err == nil && write.IfExists != workspace.IfExistsAppend {
+		makefile.Destination{Dir: w.Tree()}.KeepOutdated([]filetime.File{{Path: file, Time: original, Changed: true}})
+	}
 }
 
 func streamEnd(err error) error {
@@ -200,6 +217,9 @@ func uploadArchive(ctx context.Context, w *workspace.Workspace, h *skerryv1.Uplo
 		return nil, err
 	}
 	defer archive.Close()
+	if h.KeepTimes {
+		archive.KeepTimes()
+	}
 	release, err := lease(ctx, w, fileWrite(h.GetConcurrent()))
 	if err != nil {
 		return nil, err

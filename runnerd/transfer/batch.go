@@ -173,11 +173,12 @@ func (j *job) write(tree *treeReader, files []journal.TransferFile) error {
 		return err
 	}
 	j.setBatch(b, len(files))
-	j.times.renew(w, items)
+	originals := j.times.renew(w, items)
 	errs, err := w.Place(ctx, items, j.spec.GetConflict() == skerryv1.ConflictOverwrite)
 	if err != nil {
 		errs = slices.Repeat([]error{err}, len(items))
 	}
+	j.times.keepOutdated(w, originals, errs)
 	counts := j.recorded().GetCounts()
 	isLast := int(counts.GetPending()) == len(files)
 	failed := counts.GetFailed() > 0 || slices.ContainsFunc(errs, func(err error) bool { return err != nil })

@@ -65,3 +65,28 @@ func TestATransferDoesNotMakeAnOutdatedOutputCurrent(t *testing.T) {
 		t.Errorf("the output was touched: %v, %v", info, err)
 	}
 }
+
+func TestATransferredOutputStaysOlderThanANewerSourceOutsideTheCopy(t *testing.T) {
+	built := time.Date(2020, time.January, 1, 0, 0, 0, 0, time.UTC)
+	for _, withSource := range []bool{false, true} {
+		c := newCluster(t)
+		b := c.runner("r1")
+		target := b.workspace(map[string]string{"Makefile": "total: data\n", "data": "same"})
+		source := b.workspace(map[string]string{"data": "same", "total": "new"})
+		errs := []error{os.Chtimes(source.Tree()+"/data", time.Time{}, built.Add(-time.Hour)), os.Chtimes(source.Tree()+"/total", time.Time{}, built)}
+		_, err := source.Commit(t.Context(), "execution:2")
+		if err := errors.Join(append(errs, err)...); err != nil {
+			t.Fatal(err)
+		}
+		mappings := []*skerryv1.TransferMapping{mapping("total", "total")}
+		if withSource {
+			mappings = append(mappings, mapping("data", "data"))
+		}
+		if status := b.finish(c.spec(b, b, source, target, mappings...)); status.State != skerryv1.StateCompleted {
+			t.Fatal(status)
+		}
+		if info, err := os.Stat(target.Tree() + "/total"); err != nil || info.ModTime().Equal(built) == withSource {
+			t.Errorf("the copy includes the source: %v; the output is %v, %v", withSource, info, err)
+		}
+	}
+}

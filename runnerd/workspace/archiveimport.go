@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/api/uploadnote"
 	"skerry.internal/internal/base/filetime"
 	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/problem"
@@ -44,6 +45,8 @@ type Import struct {
 	expected map[string]string
 	touched  []filetime.File
 	dated    []filetime.File
+	// keepsTimes is set if the entries keep the sender's times. Only then does dated apply.
+	keepsTimes bool
 	// unplaced has the paths at which the workspace keeps its own entry instead of the archive's.
 	unplaced map[string]bool
 
@@ -133,7 +136,7 @@ func (im *Import) add(ctx context.Context, h *tar.Header, content io.Reader) err
 			return err
 		}
 	}
-	x.Mode, x.MTime = uint32(h.Mode&0o777), h.ModTime
+	x.Mode, x.MTime = uint32(h.Mode&0o777), uploadnote.TimeOf(h)
 	item := Placement{Path: p, Entry: x}
 	if im.sensitive {
 		item.Source = p
@@ -205,7 +208,7 @@ func (im *Import) Install(ctx context.Context, overwrite bool) (*skerryv1.Archiv
 	}
 	head := im.w.headView(ctx)
 	im.items = slices.DeleteFunc(im.items, func(item Placement) bool { return im.conflicts(head, item) })
-	errs, err := im.placeInOrder(ctx, overwrite)
+	errs, err := im.placeWithTimes(ctx, overwrite)
 	if err != nil {
 		return nil, err
 	}

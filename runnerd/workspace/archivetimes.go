@@ -9,8 +9,14 @@ import (
 	"skerry.internal/internal/format/makefile"
 )
 
-// placeInOrder is Place with the times that package filetime chooses.
-func (im *Import) placeInOrder(ctx context.Context, overwrite bool) ([]error, error) {
+// KeepTimes makes Install give each entry its time in the archive.
+func (im *Import) KeepTimes() { im.keepsTimes = true }
+
+// placeWithTimes is Place. The entries get the times that the archive asks for, or else those that package filetime chooses.
+func (im *Import) placeWithTimes(ctx context.Context, overwrite bool) ([]error, error) {
+	if im.keepsTimes {
+		return im.placeKeepingTimes(ctx, overwrite)
+	}
 	head := im.w.headView(ctx)
 	var files []filetime.File
 	for _, item := range im.items {
@@ -23,7 +29,7 @@ func (im *Import) placeInOrder(ctx context.Context, overwrite bool) ([]error, er
 	for i := range im.items {
 		im.items[i].Entry.MTime = schedule.At(im.items[i].Entry.MTime)
 	}
-	errs, err := im.w.Place(ctx, im.items, overwrite)
+	errs, err := im.place(ctx, overwrite)
 	if err != nil {
 		return nil, err
 	}
@@ -32,16 +38,38 @@ func (im *Import) placeInOrder(ctx context.Context, overwrite bool) ([]error, er
 	if refused := slices.ContainsFunc(errs, func(err error) bool { return err != nil }); !refused {
 		schedule.Touch(im.w.Tree(), makefile.Renewable(im.w.Tree(), filetime.Overtaken(files), files))
 	}
-	im.setNotedTimes(errs)
+	makefile.Destination{Dir: im.w.Tree()}.KeepOutdated(im.placed(files))
 	return errs, nil
 }
 
-// setNotedTimes applies the notes' exact times, except to the entries that Place has refused with errs.
-func (im *Import) setNotedTimes(errs []error) {
-	for i, item := range im.items {
-		if errs[i] != nil {
-			im.unplaced[item.Path] = true
+func (im *Import) placeKeepingTimes(ctx context.Context, overwrite bool) ([]error, error) {
+	var entries []filetime.File
+	for _, item := range im.items {
+		if item.Entry.Type != cas.TypeSymlink {
+			entries = append(entries, filetime.File{Path: item.Path, Time: item.Entry.MTime})
 		}
 	}
-	filetime.Set(im.w.Tree(), slices.DeleteFunc(im.dated, func(f filetime.File) bool { return im.unplaced[f.Path] }))
+	errs, err := im.place(ctx, overwrite)
+	if err != nil {
+		return nil, err
+	}
+	filetime.Set(im.w.Tree(), im.placed(slices.Concat(entries, im.dated)))
+	filetime.NewSchedule(im.touched).Touch(im.w.Tree(), im.placed(im.touched))
+	return errs, nil
+}
+
+// place notes the entries that Place refuses.
+func (im *Import) place(ctx context.Context, overwrite bool) ([]error, error) {
+	errs, err := im.w.Place(ctx, im.items, overwrite)
+	for i, refusal := range errs {
+		if refusal != nil {
+			im.unplaced[im.items[i].Path] = true
+		}
+	}
+	return errs, err
+}
+
+// placed leaves out the files at whose paths the workspace keeps its own entry.
+func (im *Import) placed(files []filetime.File) []filetime.File {
+	return slices.DeleteFunc(slices.Clone(files), func(f filetime.File) bool { return im.unplaced[f.Path] })
 }

@@ -10,7 +10,7 @@
 // One rule (Options.decide) settles each difference, in both directions and for single files too. It
 // compares both sides with the record of what these two places last had in common. Local files have no
 // history, so Backups keeps what any download replaces or deletes. A copy records its intent
-// before each change, so the record survives a kill. planner.planTimes orders the files' new times for make.
+// before each change, so the record survives a kill.
 //
 // What a workspace sends is hostile, and so are the paths that a model names. Every access to local
 // files goes through an os.Root, and a file appears under its name only when it is complete.
@@ -23,8 +23,7 @@
 // global ignore file. They never exclude a tracked file. In the workspace, only .gitignore files
 // count.
 //
-// Times alone cannot tell a fixed source and a later, outdated output from an output and a later
-// source. A sync therefore asks package makefile which files may be outputs. Those stay older than
-// whatever rsync -a would make newer. The other files are sources, which a new time cannot harm.
-// The record has both sides' times too, which tells a user's touch from the times that a sync sets.
+// A sync keeps the source's times, because any other time can hide an outdated output from make. Times alone
+// cannot tell a fixed source and a later, outdated output from an output and a later source, so planner.planTimes
+// asks package makefile about the files that both sides have worked on.
 package filecopy

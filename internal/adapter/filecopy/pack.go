@@ -27,7 +27,7 @@ type Packer struct {
 	SkipGit      bool
 	Repositories []string
 	// Times is for a receiver that keeps the archive's times: they are then renewed by this machine's
-	// clock. Otherwise the archive has only their order.
+	// clock. Otherwise the entries have their order as their time, and a runner finds the exact one with uploadnote.TimeOf.
 	Times bool
 	// Bytes is the total size of the files added.
 	Bytes uint64
@@ -123,6 +123,8 @@ func (p *Packer) Pack(w, progress io.Writer) error {
 		h := &tar.Header{Typeflag: tar.TypeDir, Name: e.name, Mode: int64(e.mode.Perm()), Linkname: e.target, ModTime: timeOf(e.modified), Format: tar.FormatGNU}
 		if p.Times {
 			h.Format = tar.FormatPAX
+		} else {
+			uploadnote.SetTime(h, e.modified)
 		}
 		if e.target != "" {
 			h.Typeflag = tar.TypeSymlink

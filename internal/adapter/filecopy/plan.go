@@ -18,12 +18,9 @@ type step struct {
 	from, to *node
 	// keepsMode is set if the source has not changed the executable bit.
 	keepsMode bool
-	// order decides the file's new time, relative to the other steps.
-	order time.Time
-	// keepsTime is set if order is itself the new time.
-	keepsTime bool
-	// onlyTime is set for a touch, which writes nothing.
-	onlyTime bool
+	// time is the entry's time after the copy. If renews is set, it gets the current time instead.
+	time   time.Time
+	renews bool
 }
 
 const hasExecutableBit = runtime.GOOS != "windows"

@@ -90,13 +90,18 @@ func (pr *project) close() {
 	}
 }
 
-// mayBuild reports whether an entry may be an output. All others are sources.
-func (pr *project) mayBuild(at string) bool { return pr.targets.Match(path.Join(pr.synced, at)) }
+// isSource reports whether a rule may need an entry, and none may build it.
+func (pr *project) isSource(at string) bool {
+	return pr.mayNeed(at) && !pr.targets.Match(path.Join(pr.synced, at))
+}
 
 // mayUse reports whether a build may look at an entry's time.
 func (pr *project) mayUse(at string) bool {
-	return pr.mayBuild(at) || pr.targets.MayNeed(path.Join(pr.synced, at))
+	return pr.mayNeed(at) || pr.targets.Match(path.Join(pr.synced, at))
 }
+
+// mayNeed is needs with the prerequisites that only make could compute.
+func (pr *project) mayNeed(at string) bool { return pr.targets.MayNeed(path.Join(pr.synced, at)) }
 
 // names reports whether a rule has an entry as its target.
 func (pr *project) names(at string) bool { return pr.targets.Names(path.Join(pr.synced, at)) }

@@ -42,9 +42,6 @@ func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) 
 	r.times.touchFiles()
 	err := r.receive(ctx, p, from)
 	r.times.touchDirs()
-	if err == nil {
-		p.recordTimes(local.timeOf)
-	}
 	return err
 }
 
@@ -190,6 +187,7 @@ func (r receiver) unpack(data io.Reader, copies []step) error {
 		} else if err := r.write(c, archive); err != nil {
 			r.report.fail(c.path, err)
 		} else {
+			r.times.touchParent(c.path)
 			r.record.agree(c.path, r.received(c))
 		}
 	}

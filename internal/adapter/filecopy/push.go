@@ -20,18 +20,18 @@ const archiveNames = 16 << 20
 
 // push sends the last deletions with the first archive. Most runs need one call.
 func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) error {
-	deletions, copies, progress := p.deletions, oldestFirst(slices.Concat(p.copies, p.touches)), s.progress(p.copies)
-	snapshot := to.snapshot
+	deletions, copies, touches, progress := p.deletions, oldestFirst(p.copies), p.touches, s.progress(p.copies)
 	if p.dest.top == nil {
-		copies = append([]step{{path: ".", from: &node{mode: fs.ModeDir | 0o755}}}, copies...)
+		copies = append([]step{{path: ".", from: &node{mode: fs.ModeDir | 0o755}, time: p.source.top.modified}}, copies...)
 	}
-	for len(deletions)+len(copies) > 0 {
+	for len(deletions)+len(copies)+len(touches) > 0 {
 		var u upload
 		u.deletions, deletions = batch(deletions, len(to.path)+4, batchNames)
 		if len(deletions) == 0 {
-			var some []step
-			some, copies = batch(copies, len(to.path), archiveNames)
-			u.add(some)
+			u.copies, copies = batch(copies, len(to.path), archiveNames)
+		}
+		if len(deletions)+len(copies) == 0 { // the copies change the times of their directories
+			u.touches, touches = batch(touches, len(to.path), archiveNames)
 		}
 		packer := u.packer(local, to, !s.Overwrite)
 		packer.packed = func() {
@@ -40,7 +40,9 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 			}
 			_ = p.record.save(ctx) // finish tries again, and warns
 		}
-		res, err := packer.Upload(ctx, s.API, u.header(s, to), progress)
+		header := u.header(s, to)
+		header.KeepTimes = true
+		res, err := packer.Upload(ctx, s.API, header, progress)
 		if err == nil {
 			p.report.refused(packer.Skipped, res.Archive, to.path)
 		}
@@ -53,9 +55,7 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 		if uint64(len(res.Archive.GetSkipped())) == res.Archive.GetSkippedCount() { // otherwise, any entry may have been refused
 			p.recordUpload(u, packer.sent)
 		}
-		snapshot = res.Snapshot.GetDigest()
 	}
-	p.recordTimes(to.timesIn(ctx, snapshot, s.IncludeIgnored))
 	return nil
 }
 
@@ -65,24 +65,14 @@ func oldestFirst(copies []step) []step {
 }
 
 func age(s step) time.Time {
-	if s.from.isDir() && !s.onlyTime {
+	if s.from.isDir() {
 		return time.Time{}
 	}
-	return s.order
+	return s.time
 }
 
 // upload is the part of a push that one call makes.
 type upload struct{ deletions, copies, touches []step }
-
-func (u *upload) add(steps []step) {
-	for _, s := range steps {
-		if s.onlyTime {
-			u.touches = append(u.touches, s)
-		} else {
-			u.copies = append(u.copies, s)
-		}
-	}
-}
 
 func (u *upload) header(s Sync, to *remote) *skerryv1.UploadHeader {
 	h := &skerryv1.UploadHeader{Workspace: s.Workspace, Concurrent: s.Concurrent, Archive: true}
@@ -98,23 +88,28 @@ func (u *upload) header(s Sync, to *remote) *skerryv1.UploadHeader {
 // packer returns the archive. If it is guarded, the runner replaces only what the comparison has seen.
 func (u *upload) packer(local *Local, to *remote, guarded bool) *Packer {
 	p := &Packer{root: local.dir, sent: versions{}}
-	for _, c := range u.copies {
-		p.entries = append(p.entries, entry{local: c.path, name: path.Join(to.path, c.path), mode: c.from.mode.Type() | c.mode(), target: c.from.target, modified: c.order})
-	}
-	for _, c := range slices.Concat(u.deletions, u.copies, u.touches) {
-		var note uploadnote.Note
-		if guarded && !c.onlyTime && c.to != nil && !c.to.isDir() {
-			note.Expect = cmp.Or(c.to.target, fmt.Sprintf("sha256:%x", c.to.sum))
-		}
-		if c.keepsTime {
-			note.Modified = c.order
-		} else if c.onlyTime {
-			note.Touch = c.order
+	addNote := func(c step, note uploadnote.Note) {
+		if c.renews {
+			note.Modified = time.Time{}
+			note.Touch = c.time
 		}
 		if note != (uploadnote.Note{}) {
 			note.Path = path.Join(to.path, c.path)
 			p.notes = append(p.notes, note)
 		}
+	}
+	for _, c := range u.copies {
+		p.entries = append(p.entries, entry{local: c.path, name: path.Join(to.path, c.path), mode: c.from.mode.Type() | c.mode(), target: c.from.target, modified: c.time})
+	}
+	for _, c := range slices.Concat(u.deletions, u.copies) {
+		var note uploadnote.Note
+		if guarded && c.to != nil && !c.to.isDir() {
+			note.Expect = cmp.Or(c.to.target, fmt.Sprintf("sha256:%x", c.to.sum))
+		}
+		addNote(c, note)
+	}
+	for _, c := range u.touches {
+		addNote(c, uploadnote.Note{Modified: c.time})
 	}
 	return p
 }

@@ -32,9 +32,6 @@ type version struct {
 	Snapshot string
 	// Pending is set from before a copy changes the entry until its result is recorded.
 	Pending *intent
-	// LocalTime and RemoteTime are the two sides' modification times after the last sync, in Unix
-	// nanoseconds. Zero is unknown. Release 0.7 ignores them, and drops them when it writes the record.
-	LocalTime, RemoteTime int64
 }
 
 func (n *node) version() version {
@@ -167,25 +164,7 @@ func (r *record) agree(p string, v version) {
 	if old.same(v) && v.Snapshot == "" {
 		v.Snapshot = old.Snapshot
 	}
-	if old.same(v) {
-		v.LocalTime = old.LocalTime
-		v.RemoteTime = old.RemoteTime
-	}
 	if _, changed := r.changes[key]; changed || v != old {
-		r.changes[key] = v
-	}
-}
-
-// setTimes notes the times of an entry that both sides have.
-func (r *record) setTimes(p string, local, remote int64) {
-	key := r.key(p)
-	v, changed := r.changes[key]
-	if !changed {
-		v = r.stored[key]
-	}
-	if v.exists() && (v.LocalTime != local || v.RemoteTime != remote) {
-		v.LocalTime = local
-		v.RemoteTime = remote
 		r.changes[key] = v
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"path"
 	"strings"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"skerry.internal/internal/api/wspath"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -31,6 +33,7 @@ func (s Sync) PullFile(ctx context.Context, d *Download, dest *Local) (*Report, 
 		if err := dest.save(ctx, c.mode(), c.to != nil, s.Backups, d.CopyTo); err != nil {
 			return nil, err
 		}
+		dest.setDownloadTime(c.from.modified)
 		p.record.agree(".", received)
 	}
 	return p.finish(ctx, there), nil
@@ -77,6 +80,7 @@ func (s Sync) replaceFile(ctx context.Context, p *planner, source *Local, there 
 	u := upload{copies: p.copies}
 	packer := u.packer(source, there, true)
 	packer.root, packer.entries[0].local = source.root, source.name
+	packer.entries[0].modified = u.copies[0].from.modified
 	sent := func() version { return u.copies[0].uploaded(versions{".": packer.sent[source.name]}) }
 	packer.packed = func() {
 		p.intend(u.copies[0], sent())
@@ -128,7 +132,8 @@ func (s Sync) sendFile(ctx context.Context, source *Local, dest string, c step) 
 		return nil, version{}, err
 	}
 	defer func() { _ = f.Close() }()
-	header := &skerryv1.UploadHeader{Workspace: s.Workspace, Path: dest, Concurrent: s.Concurrent, Mode: uint32(c.mode()), SizeHint: uint64(info.Size())}
+	header := &skerryv1.UploadHeader{Workspace: s.Workspace, Path: dest, Concurrent: s.Concurrent, Mode: uint32(c.mode()), SizeHint: uint64(info.Size()),
+		Modified: timestamppb.New(info.ModTime())}
 	if s.Overwrite {
 		header.IfExists = "overwrite"
 	}

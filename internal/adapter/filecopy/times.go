@@ -2,29 +2,31 @@ package filecopy
 
 import (
 	"context"
-	"maps"
 	"path"
 	"slices"
 	"time"
 )
 
-// timing chooses the new times of one sync. The order of each step is the time that it would have after rsync -a.
+// coarsest is the precision of the times on FAT, which no other file system exceeds.
+const coarsest = 2 * time.Second
+
+// timing chooses the times of one sync.
 type timing struct {
 	*planner
 	project *project
-	// arrived has what the source has changed, if only in its time. rest has the destination's other entries.
-	arrived, rest []*step
-	// touched has the entries that get a time although they are not written.
-	touched []*step
-	// rewritten has the directories whose time the copy itself changes, each with the order of its newest copied entry.
-	rewritten map[string]time.Time
+	// rewritten has the directories in which the copy creates, replaces or deletes an entry.
+	rewritten map[string]bool
+	// changed has the entries whose content the copy changes.
+	changed []*step
+	// shared has the equal files and the directories of both sides.
+	shared []*step
 }
 
-// planTimes orders the files in time. What arrives gets the current time, in the source's order.
-// That is all, unless it may be an output, which must stay older than whatever rsync -a would leave
-// newer. If the sync covers that newer file, it renews it too. Otherwise the output keeps the source's time.
+// planTimes gives each entry the time that it has at the source, as rsync -a does. It departs from that only
+// if both sides have worked since the last sync, and the Makefiles say which file is the source and which
+// the output. A rule that it cannot read thus leaves the result of rsync.
 func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) error {
-	if len(p.copies)+len(p.deletions) == 0 && !slices.ContainsFunc(slices.Concat(p.unchanged, p.dirs), p.sourceTouched) {
+	if len(p.copies)+len(p.deletions) == 0 && !slices.ContainsFunc(slices.Concat(p.unchanged, p.dirs), step.isNewerAtSource) {
 		return nil
 	}
 	project, err := p.openProject(ctx, local, there)
@@ -32,43 +34,26 @@ func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) er
 		return err
 	}
 	defer project.close()
-	t := timing{planner: p, project: project, rewritten: p.rewrittenDirs()}
-	t.addCopies()
-	t.addRemaining()
-	outputs := slices.DeleteFunc(slices.Clone(t.arrived), func(s *step) bool { return !project.mayBuild(s.path) })
-	var unsynced unsyncedSources
-	if len(outputs) > 0 || t.mayHaveRenamedOutputs() {
-		unsynced = project.findUnsynced(ctx)
+	t := timing{planner: p, project: project, rewritten: map[string]bool{}}
+	for _, s := range slices.Concat(p.deletions, p.copies) {
+		t.rewritten[path.Dir(s.path)] = true
 	}
-	if len(outputs) > 0 {
-		t.protectSources(outputs, unsynced)
-	}
-	if t.mayHaveRenamedOutputs() {
-		t.keepUnnamedOlder(unsynced)
-	}
-	t.correctRest()
-	for _, s := range t.touched {
-		s.onlyTime = true
-		if !s.keepsTime || !t.hasTime(s) {
+	t.addEntries()
+	t.renewSources(ctx, p.upload && len(there.running) > 0)
+	t.alignShared()
+	t.outdateOutputs()
+	for _, s := range t.shared {
+		if s.to == nil || t.rewritten[s.path] || !s.time.Equal(s.to.modified) {
 			p.touches = append(p.touches, *s)
 		}
 	}
 	return nil
 }
 
-func byOrder(a, b *step) int { return a.order.Compare(b.order) }
-
-// rewrittenDirs returns the directories in which the copy creates, replaces or deletes an entry.
-func (p *planner) rewrittenDirs() map[string]time.Time {
-	dirs := map[string]time.Time{}
-	for _, s := range slices.Concat(p.deletions, p.copies) {
-		newest := dirs[path.Dir(s.path)]
-		if s.from != nil {
-			newest = later(newest, s.from.modified)
-		}
-		dirs[path.Dir(s.path)] = newest
-	}
-	return dirs
+// isNewerAtSource ignores the digits that the destination's file system may have dropped.
+func (s step) isNewerAtSource() bool {
+	isTruncated := func(unit time.Duration) bool { return s.from.modified.Truncate(unit).Equal(s.to.modified) }
+	return s.from.modified.After(s.to.modified) && !slices.ContainsFunc([]time.Duration{100, time.Microsecond, time.Millisecond, time.Second}, isTruncated)
 }
 
 func later(a, b time.Time) time.Time {
@@ -78,210 +63,153 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// hasTime reports whether an entry that is not written has its order as its time after the copy.
-func (t *timing) hasTime(s *step) bool {
-	_, rewritten := t.rewritten[s.path]
-	return s.to != nil && !rewritten && s.to.modified.Equal(s.order)
-}
-
-func (t *timing) addCopies() {
-	if t.dest.top == nil && t.project.mayUse(".") {
-		t.touch(&step{path: ".", from: t.source.top, order: t.source.top.modified})
-	}
+// addEntries gives the copied entries the source's time, and leaves the shared ones the destination's.
+func (t *timing) addEntries() {
 	for i := range t.copies {
 		s := &t.copies[i]
-		s.order = s.from.modified
-		switch {
-		case s.from.mode.IsRegular():
-			t.arrived = append(t.arrived, s)
-		case s.from.isDir() && t.project.mayUse(s.path):
-			t.touch(&step{path: s.path, from: s.from, order: s.order})
+		s.time = s.from.modified
+		if s.from.mode.IsRegular() || s.from.isDir() {
+			t.changed = append(t.changed, s)
 		}
 	}
-}
-
-// touch adds an entry of which only the time arrives.
-func (t *timing) touch(s *step) {
-	t.arrived = append(t.arrived, s)
-	t.touched = append(t.touched, s)
-}
-
-// addRemaining adds the destination's entries that are neither written nor deleted, apart from ignored ones.
-func (t *timing) addRemaining() {
-	entries := map[string]*step{}
-	t.dest.top.walkSynced(".", t.dest.above, func(at string, n *node) {
-		entries[at] = &step{path: at, from: t.source.top.at(at), to: n, order: n.modified}
-	})
-	shared := map[string]bool{}
+	if t.dest.top == nil {
+		t.shared = append(t.shared, &step{path: ".", from: t.source.top, time: t.source.top.modified})
+	}
 	for _, s := range slices.Concat(t.unchanged, t.dirs) {
-		if s.to.mode.IsRegular() || s.to.isDir() {
-			s.order = s.to.modified
-			entries[s.path] = &s
-			shared[s.path] = true
-		}
-	}
-	for _, s := range slices.Concat(t.copies, t.deletions) {
-		delete(entries, s.path)
-	}
-	differing := t.differingDirs()
-	for at, s := range entries {
-		switch {
-		case s.to.isDir() && !t.project.mayUse(at):
-		case differing[at] && t.project.names(at): // it is not the output that the source has built
-			t.rest = append(t.rest, s)
-		case shared[at]:
-			t.addShared(s)
-		default:
-			t.rest = append(t.rest, s)
-		}
-	}
-}
-
-// differingDirs returns the directories below which the destination keeps an entry of its own, instead of the source's.
-func (t *timing) differingDirs() map[string]bool {
-	dirs := map[string]bool{}
-	for _, at := range slices.AppendSeq(slices.Clone(t.report.Edited), maps.Keys(t.report.failed)) {
-		for at != "." {
-			at = path.Dir(at)
-			dirs[at] = true
-		}
-	}
-	return dirs
-}
-
-// addShared adds a directory that both sides have, or a file that is equal on both.
-func (t *timing) addShared(s *step) {
-	isSource := !t.project.mayBuild(s.path)
-	s.order = s.from.modified
-	if isSource && t.destTouched(*s) {
-		s.order = later(s.order, s.to.modified)
-	}
-	newestEntry, rewritten := t.rewritten[s.path]
-	// Editors and ignored files change a directory's time, so that alone counts only if a rule names the directory.
-	timeCounts := !s.to.isDir() || rewritten || t.project.names(s.path) || t.project.needs(s.path)
-	sourceTime, _ := t.recordedTimes(s.path)
-	switch {
-	case isSource && rewritten:
-		s.order = later(s.order, newestEntry)
-		t.touch(s)
-	case !timeCounts || !t.sourceTouched(*s):
-		t.rest = append(t.rest, s)
-	case isSource && sourceTime == 0: // probably nobody has touched it, so it needs no later time than rsync's
-		s.keepTime()
-		t.rest = append(t.rest, s)
-	default:
-		t.touch(s)
-	}
-}
-
-// keepTime makes the order the step's new time, unless that is in the future.
-func (s *step) keepTime() { s.keepsTime = s.order.Before(time.Now()) }
-
-// protectSources keeps the outputs that arrive older than everything that rsync -a would leave newer.
-func (t *timing) protectSources(outputs []*step, unsynced unsyncedSources) {
-	oldest := slices.MinFunc(outputs, byOrder).order
-	keptOld := slices.ContainsFunc(outputs, func(s *step) bool { return unsynced.mayOutdate(t.project, s) })
-	var own, rest []*step
-	for _, s := range t.rest {
-		isOwn := !s.from.version().same(s.to.version())
-		isSource := !t.project.mayBuild(s.path)
-		// The other side has built without this edit, whatever the clocks say.
-		editedSource := isOwn && s.from != nil && isSource
-		// An earlier copy's time must not make this file newer than an output that keeps its time.
-		overtakes := keptOld && !isSource && !s.to.modified.Before(oldest)
-		switch {
-		case editedSource || s.order.After(oldest):
-			s.keepsTime = false
-		case overtakes:
-			s.keepTime()
-		default:
-			rest = append(rest, s)
+		if !s.to.mode.IsRegular() && !s.to.isDir() {
 			continue
 		}
-		t.touched = append(t.touched, s)
-		if isOwn && !s.to.isDir() {
-			own = append(own, s)
-		}
-	}
-	t.rest = rest
-	for _, s := range slices.Concat(t.arrived, t.touched) {
-		if unsynced.mayOutdate(t.project, s) {
-			s.keepTime()
-		}
-	}
-	newestChange := unsynced.newest
-	if len(own) > 0 {
-		t.makeSourcesNewest(own)
-		newestChange = later(newestChange, slices.MaxFunc(own, byOrder).order)
-	}
-	t.warnOfOlder(outputs, newestChange)
-}
-
-// makeSourcesNewest is for a destination with changes of its own, which the copied outputs cannot
-// include. It applies to the sources from the first of those changes on, which keep their order among themselves.
-func (t *timing) makeSourcesNewest(own []*step) {
-	since := slices.MinFunc(own, byOrder).order
-	if slices.ContainsFunc(own, func(s *step) bool { return t.project.mayBuild(s.path) }) {
-		since = time.Time{} // the destination has built without the copied sources
-	}
-	files := slices.Concat(t.arrived, t.touched)
-	slices.SortFunc(files, byOrder)
-	newest := files[len(files)-1].order
-	moved := map[*step]bool{}
-	for _, s := range files {
-		if !moved[s] && !s.order.Before(since) && !t.project.mayBuild(s.path) {
-			newest = newest.Add(time.Nanosecond)
-			s.order = newest
-			moved[s] = true
+		s.time = s.to.modified
+		t.shared = append(t.shared, &s)
+		if t.rewritten[s.path] && t.project.needs(s.path) && t.project.isSource(s.path) {
+			s.time = later(s.time, s.from.modified)
+			t.changed = append(t.changed, &s)
 		}
 	}
 }
 
-// warnOfOlder names the files that stay older than a change of the destination, although they may be its sources.
-func (t *timing) warnOfOlder(outputs []*step, change time.Time) {
-	var older []string
-	for _, s := range outputs {
-		if !s.order.After(change) && !s.from.isDir() && !t.project.names(s.path) {
-			older = append(older, s.path)
+// renewSources gives the changed sources the current time if the destination has built something since
+// they were written, or may be building now. It warns about the files that may be either sources or outputs.
+func (t *timing) renewSources(ctx context.Context, building bool) {
+	candidates := slices.DeleteFunc(slices.Clone(t.changed), func(s *step) bool {
+		return t.project.names(s.path) || !t.project.mayNeed(s.path) || s.from.isDir() && !t.project.needs(s.path)
+	})
+	if len(candidates) == 0 {
+		return
+	}
+	dest := t.project.survey(ctx)
+	for _, s := range t.changed {
+		if t.project.names(s.path) && t.project.mayNeed(s.path) {
+			dest.newestSource = later(dest.newestSource, s.time)
 		}
 	}
-	if len(older) > 0 {
-		slices.Sort(older)
-		t.report.Warnings = append(t.report.Warnings, "make may miss the copied files, because the destination has newer changes; touch those that are sources, and sync again: "+firstNames(older))
+	var missed []string
+	for _, s := range candidates {
+		switch {
+		case !building && s.time.After(dest.newestOutput):
+		case t.project.isSource(s.path), dest.cannotOutdate(s):
+			s.renews = true
+		case !s.from.isDir():
+			missed = append(missed, s.path)
+		}
+	}
+	t.renewLater(candidates)
+	if len(missed) > 0 {
+		slices.Sort(missed)
+		t.report.Warnings = append(t.report.Warnings, "make may miss the copied files, because the destination has newer changes or runs a command; touch those that are sources, and sync again: "+firstNames(missed))
 	}
 }
 
-// mayHaveRenamedOutputs reports whether a download may have outputs that were named on make's command line.
-func (t *timing) mayHaveRenamedOutputs() bool {
-	return !t.upload && t.project.targets.HasVariableTargets()
-}
-
-// keepUnnamedOlder gives the source's time to the downloaded files that no rule mentions, if a source is newer.
-func (t *timing) keepUnnamedOlder(unsynced unsyncedSources) {
-	newest := unsynced.newest
-	for _, s := range slices.Concat(t.arrived, t.touched, t.rest) {
-		if t.project.needs(s.path) {
-			newest = later(newest, s.order)
+// renewLater keeps the candidates newer than a renewed one that may be their output.
+func (t *timing) renewLater(candidates []*step) {
+	var oldest *step
+	for _, s := range candidates {
+		if s.renews && !t.project.isSource(s.path) && (oldest == nil || s.time.Before(oldest.time)) {
+			oldest = s
 		}
 	}
-	for _, s := range t.arrived {
-		if s.order.Before(newest) && !t.project.mayUse(s.path) {
-			s.keepTime()
+	for _, s := range candidates {
+		if oldest != nil && s.time.After(oldest.time) {
+			s.renews = true
 		}
 	}
 }
 
-// correctRest touches the remaining entries whose time would be wrong after the copy.
-func (t *timing) correctRest() {
-	for _, s := range t.rest {
-		if _, rewritten := t.rewritten[s.path]; rewritten { // a new file in a directory is no build of that directory
-			if s.to.modified.Before(s.order) {
-				s.order = s.to.modified
+// alignShared gives a shared entry the source's time, if make could notice the difference.
+func (t *timing) alignShared() {
+	var arrivals []time.Time
+	for _, s := range t.changed {
+		if !s.renews {
+			arrivals = append(arrivals, s.time)
+		}
+	}
+	var finalOutputs, newerAtDest []*step
+	for _, s := range t.shared {
+		isSource := t.project.isSource(s.path)
+		switch {
+		case s.to == nil, s.to.isDir() && !t.rewritten[s.path] && !t.project.mayUse(s.path):
+		case !s.isNewerAtSource():
+			if !isSource {
+				newerAtDest = append(newerAtDest, s)
 			}
-			s.keepTime()
+		case s.from.modified.After(time.Now()) && !isSource: // each sync would give it the current time again
+		case t.project.names(s.path) && !t.project.mayNeed(s.path):
+			finalOutputs = append(finalOutputs, s)
+		default:
+			s.time = s.from.modified
+			arrivals = append(arrivals, s.time)
 		}
-		if s.keepsTime {
-			t.touched = append(t.touched, s)
+	}
+	slices.SortFunc(arrivals, time.Time.Compare)
+	// A new time could hide that an output is outdated, so it gets one only if an arrival would outdate it needlessly.
+	for _, s := range finalOutputs {
+		if anyBetween(arrivals, s.time, s.from.modified) {
+			s.time = s.from.modified
+		}
+	}
+	// These may be outputs that are outdated at the source.
+	for _, s := range newerAtDest {
+		if anyBetween(arrivals, s.from.modified, s.time) {
+			s.time = s.from.modified
+		}
+	}
+}
+
+// anyBetween reports whether one of the sorted times is after from, and not after to.
+func anyBetween(times []time.Time, from, to time.Time) bool {
+	i, _ := slices.BinarySearchFunc(times, from.Add(time.Nanosecond), time.Time.Compare)
+	return i < len(times) && !times[i].After(to)
+}
+
+// outdateOutputs keeps an output older than a prerequisite that the destination has changed or added,
+// because the source has built the output without that.
+func (t *timing) outdateOutputs() {
+	outputs, anyTime := map[string]*step{}, map[string]time.Time{}
+	add := func(s *step) {
+		if t.project.names(s.path) {
+			file := path.Join(t.project.synced, s.path)
+			outputs[file] = s
+			anyTime[file] = time.Time{}
+		}
+	}
+	for _, s := range t.changed {
+		add(s)
+	}
+	for _, s := range t.shared {
+		if s.to == nil || s.time.After(s.to.modified) {
+			add(s)
+		}
+	}
+	if len(outputs) == 0 {
+		return
+	}
+	for file, prerequisite := range t.project.targets.NewerPrerequisites(anyTime, t.project.ownChanges()) {
+		s := outputs[file]
+		switch before := prerequisite.Add(-coarsest); {
+		case s.to != nil && !t.rewritten[s.path] && s.from.version().same(s.to.version()):
+			s.time = s.to.modified
+		case s.time.After(before):
+			s.time = before
 		}
 	}
 }

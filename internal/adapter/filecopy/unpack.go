@@ -78,10 +78,10 @@ type unpacker struct {
 // renewTimes gives new times to the changed files, and to the unchanged sources that must stay newer.
 func (u *unpacker) renewTimes(parent string) {
 	sources := makefile.Renewable(parent, filetime.Overtaken(u.written), u.written)
-	changed := slices.DeleteFunc(u.written, func(f filetime.File) bool { return !f.Changed })
+	changed := slices.DeleteFunc(slices.Clone(u.written), func(f filetime.File) bool { return !f.Changed })
 	renewed := slices.Concat(changed, sources)
 	filetime.NewSchedule(renewed).Touch(parent, renewed)
-	keepOutdated(parent, u.top, changed)
+	keepOutdated(parent, u.top, u.written)
 }
 
 func (u *unpacker) entry(h *tar.Header, content io.Reader) error {

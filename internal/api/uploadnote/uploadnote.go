@@ -5,6 +5,7 @@ package uploadnote
 import (
 	"archive/tar"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -26,7 +27,7 @@ type Note struct {
 	Expect string
 	// Touch, if set, gives an existing file or directory a new time, as if the archive had it with this time.
 	Touch time.Time
-	// Modified, if set, is the time that the file or directory has after the upload, unless that is in the future.
+	// Modified, if set, is the time that the file or directory has after an upload that keeps times, unless that is in the future.
 	Modified time.Time
 }
 
@@ -52,4 +53,21 @@ func Parse(h *tar.Header) Note {
 		n.Modified = time.Unix(0, nanoseconds)
 	}
 	return n
+}
+
+// timePrefix marks an owner's name that has a time instead. A PAX record would cost 1 KiB for each entry.
+const timePrefix = "SKERRY.time="
+
+// SetTime gives an entry its exact time at the sender. Older runners read only ModTime.
+func SetTime(h *tar.Header, modified time.Time) {
+	h.Uname = timePrefix + strconv.FormatInt(modified.UnixNano(), 10)
+}
+
+// TimeOf returns the time from SetTime, or else ModTime.
+func TimeOf(h *tar.Header) time.Time {
+	text, marked := strings.CutPrefix(h.Uname, timePrefix)
+	if nanoseconds, err := strconv.ParseInt(text, 10, 64); marked && err == nil {
+		return time.Unix(0, nanoseconds)
+	}
+	return h.ModTime
 }

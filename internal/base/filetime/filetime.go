@@ -1,8 +1,9 @@
 // Package filetime chooses the modification times of files that are put into an existing tree, for
 // programs such as make.
 //
-// A copied file may be a source, so it gets the destination's current time, whatever the sender's
+// A plainly copied file may be a source, so it gets the destination's current time, whatever the sender's
 // clock says. It may also be an outdated output, so the files of one copy keep their order.
+// A sync keeps the times themselves, with Set.
 package filetime
 
 import (
@@ -17,7 +18,7 @@ const step = time.Microsecond
 // File is a regular file of a copy.
 type File struct {
 	Path string
-	// Time is the one at the source. Only its order among the other files counts.
+	// Time is the one at the source.
 	Time time.Time
 	// Changed is set unless the destination already has the content.
 	Changed bool
@@ -51,15 +52,19 @@ func (s Schedule) At(t time.Time) time.Time {
 // Touch gives files below dir their new times.
 func (s Schedule) Touch(dir string, files []File) { setTimes(dir, files, s.At) }
 
-// Set gives files below dir the times that they have at the source, but none in the future.
-func Set(dir string, files []File) {
+// Set gives files below dir the times that they have at the source. Those in the future get the current time, in their order.
+func Set(dir string, files []File) { setTimes(dir, files, Kept(files)) }
+
+// Kept returns the times that Set would give to files.
+func Kept(files []File) func(time.Time) time.Time {
 	now := time.Now()
-	setTimes(dir, files, func(t time.Time) time.Time {
+	future := NewSchedule(slices.DeleteFunc(slices.Clone(files), func(f File) bool { return !f.Time.After(now) }))
+	return func(t time.Time) time.Time {
 		if t.After(now) {
-			return now
+			return future.At(t)
 		}
 		return t
-	})
+	}
 }
 
 // setTimes ignores errors, because the content is in place and some file systems refuse to set times.

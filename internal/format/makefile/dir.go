@@ -63,7 +63,7 @@ func Renewable(dir string, candidates, copied []filetime.File) []filetime.File {
 			return targets.Match(f.Path)
 		}
 		if _, searched := newestOthers[project]; !searched {
-			newestOthers[project] = d.newestOther(project, ordered)
+			newestOthers[project] = d.newestOther(project, func(file string) bool { return ordered[file] })
 		}
 		info, err := root.Lstat(f.Path)
 		return err != nil || newestOthers[project].After(info.ModTime())
@@ -103,24 +103,24 @@ func (d Dir) Names(dir string) []string {
 	return names
 }
 
-// newestOther returns the latest time of the files below top that are not in except. It skips hidden
+// newestOther returns the latest time of the files below top for which except is false. It skips hidden
 // directories, in which programs such as git and Snakemake keep their state. If top is too large, it
 // returns the current time.
-func (d Dir) newestOther(top string, except map[string]bool) (newest time.Time) {
+func (d Dir) newestOther(top string, except func(file string) bool) (newest time.Time) {
 	searched := 0
 	for dirs := []string{top}; len(dirs) > 0; dirs = dirs[1:] {
 		for _, name := range d.Names(dirs[0]) {
 			file := path.Join(dirs[0], name)
-			if except[file] {
-				continue
+			counts := !except(file)
+			if counts {
+				searched++
 			}
-			searched++
 			if searched > maxSearched {
 				return time.Now()
 			}
 			switch info, err := d.Root.Lstat(file); {
 			case err != nil:
-			case !info.IsDir() && info.ModTime().After(newest):
+			case !info.IsDir() && counts && info.ModTime().After(newest):
 				newest = info.ModTime()
 			case info.IsDir() && !strings.HasPrefix(name, "."):
 				dirs = append(dirs, file)

@@ -38,25 +38,28 @@ type parser struct {
 	values map[string][]string
 	// targets and prerequisites are not expanded yet.
 	targets, prerequisites []string
+	// rules has those of them that are in the text, in pairs.
+	rules []rule
 	// phony has the unexpanded words that are declared to be no files.
 	phony map[string]bool
-	// remaining is the number of bytes that may still be expanded.
-	remaining int
+	// size is the number of bytes that were read, and remaining the number that may still be expanded.
+	size, remaining int
 }
+
+// rule has the two unexpanded lists of one rule.
+type rule struct{ targets, prerequisites string }
 
 // rules has patterns for the files in a Makefile's rules, relative to its directory.
 type rules struct {
 	targets, prerequisites []string
-	// variableTargets is set if a target's name comes from a variable.
-	variableTargets bool
+	parser                 *parser
 }
 
 func parse(text string, read func(file string) (string, error)) rules {
-	p := parser{read: read, included: map[string]bool{}, values: map[string][]string{}, phony: map[string]bool{}}
+	p := &parser{read: read, included: map[string]bool{}, values: map[string][]string{}, phony: map[string]bool{}}
 	p.file(text)
-	r := rules{targets: p.patterns(p.targets)}
+	r := rules{parser: p, targets: p.patterns(p.targets)}
 	r.prerequisites = p.patterns(p.prerequisites)
-	r.variableTargets = slices.ContainsFunc(p.targets, func(list string) bool { return strings.Contains(list, "$") })
 	return r
 }
 
@@ -78,6 +81,7 @@ func (p *parser) patterns(lists []string) (patterns []string) {
 }
 
 func (p *parser) file(text string) {
+	p.size += len(text)
 	p.remaining += maxExpansion * len(text)
 	text = strings.TrimPrefix(text, "\uFEFF")
 	text = strings.NewReplacer("\\\r\n", " ", "\\\n", " ").Replace(text)
@@ -119,8 +123,10 @@ func (p *parser) line(line string) {
 		}
 	case at >= 0:
 		prerequisites, _, _ := strings.Cut(right, ";")
-		p.targets = append(p.targets, strings.TrimSuffix(left, "&"))
-		p.prerequisites = append(p.prerequisites, prerequisites)
+		r := rule{strings.TrimSuffix(left, "&"), prerequisites}
+		p.rules = append(p.rules, r)
+		p.targets = append(p.targets, r.targets)
+		p.prerequisites = append(p.prerequisites, r.prerequisites)
 	case slices.Contains(includes, words[0]):
 		p.include(words[0], strings.Join(words[1:], " "))
 	case strings.HasPrefix(words[0], "$") && !slices.Contains(messages, words[0]): // it may expand to a rule

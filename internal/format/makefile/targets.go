@@ -27,7 +27,7 @@ var defaultNames = []string{"Makefile", "makefile", "GNUmakefile"}
 
 // builtIn maps the suffix of a target of make's built-in rules to the suffixes of its possible sources.
 var builtIn = map[string][]string{
-	"":   {".c", ".cc", ".cpp", ".C", ".f", ".F", ".s", ".S", ".o", ".sh"},
+	"":   slices.Concat(compiled, []string{".o", ".sh"}),
 	".c": {".y", ".l"},
 }
 
@@ -47,8 +47,7 @@ type Targets struct {
 	vague map[string]bool
 	// needsUnknown is set if only make can compute a prerequisite, and needsAbsolute if one has an absolute path.
 	needsUnknown, needsAbsolute bool
-	// variableTargets is set if a target's name comes from a variable.
-	variableTargets bool
+	parsed                      []parsedMakefile
 	// makeDirs has the directories of the Makefiles.
 	makeDirs map[string]bool
 	// opened has the files that were read, including those that a Makefile includes.
@@ -125,7 +124,7 @@ func (t *Targets) addMakefile(file string, workDirs ...string) {
 	if isVague {
 		t.vague[dir] = true
 	}
-	t.variableTargets = t.variableTargets || r.variableTargets
+	t.parsed = append(t.parsed, parsedMakefile{dir, r.parser})
 	t.needsAbsolute = t.needsAbsolute || slices.Contains(r.prerequisites, absolute)
 	for _, workDir := range workDirs {
 		for _, prerequisite := range r.prerequisites {
@@ -182,6 +181,9 @@ func (t *Targets) NeedsBelow(dir string) bool { return t.needed.dirs[dir] }
 // NeedsOutside reports whether a rule has a prerequisite that may be outside the tree.
 func (t *Targets) NeedsOutside() bool { return t.needsAbsolute || t.needed.dirs[".."] }
 
+// NeedsUnknown reports whether only make can compute one of the prerequisites.
+func (t *Targets) NeedsUnknown() bool { return t.needsUnknown }
+
 // MayNeed is Needs with the prerequisites that only make could compute, and those of its built-in rules.
 func (t *Targets) MayNeed(file string) bool {
 	suffix := path.Ext(file)
@@ -192,8 +194,12 @@ func (t *Targets) MayNeed(file string) bool {
 // MayNeedBelow reports whether a rule may have a prerequisite below a directory.
 func (t *Targets) MayNeedBelow(dir string) bool { return t.needsUnknown || t.needed.mayHaveBelow(dir) }
 
-// HasVariableTargets reports whether a variable on make's command line can rename a target.
-func (t *Targets) HasVariableTargets() bool { return t.variableTargets }
+// MayBuildBelow reports whether a rule may have a target below a directory.
+func (t *Targets) MayBuildBelow(dir string) bool {
+	return t.Match(path.Join(dir, "any.o")) || t.named.mayHaveBelow(dir) || slices.ContainsFunc(t.parsed, func(m parsedMakefile) bool {
+		return strings.HasPrefix(m.dir+"/", dir+"/")
+	})
+}
 
 // topmost returns the highest of dirs that contains a file, or "".
 func topmost(file string, dirs map[string]bool) (top string) {

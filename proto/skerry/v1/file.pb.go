@@ -892,7 +892,12 @@ type UploadHeader struct {
 	// With archive: workspace-relative files, symlinks and empty directories to delete, in
 	// this order, once the whole archive has arrived and before it is unpacked. Sensitive
 	// paths are never deleted. The response lists failures as skipped entries.
-	DeletePaths   [][]byte `protobuf:"bytes,10,rep,name=delete_paths,json=deletePaths,proto3" json:"delete_paths,omitempty"`
+	DeletePaths [][]byte `protobuf:"bytes,10,rep,name=delete_paths,json=deletePaths,proto3" json:"delete_paths,omitempty"`
+	// The file's modification time at the sender. A Makefile's target keeps it if one of its
+	// prerequisites in the workspace is newer. An archive's entries have their own times.
+	Modified *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=modified,proto3" json:"modified,omitempty"`
+	// With archive: all entries keep their times at the sender, unless those are in the future.
+	KeepTimes     bool `protobuf:"varint,12,opt,name=keep_times,json=keepTimes,proto3" json:"keep_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -995,6 +1000,20 @@ func (x *UploadHeader) GetDeletePaths() [][]byte {
 		return x.DeletePaths
 	}
 	return nil
+}
+
+func (x *UploadHeader) GetModified() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Modified
+	}
+	return nil
+}
+
+func (x *UploadHeader) GetKeepTimes() bool {
+	if x != nil {
+		return x.KeepTimes
+	}
+	return false
 }
 
 type UploadFileResponse struct {
@@ -2997,7 +3016,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x11UploadFileRequest\x121\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.skerry.v1.UploadHeaderH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\x06\n" +
-	"\x04part\"\xf8\x02\n" +
+	"\x04part\"\xdb\x03\n" +
 	"\fUploadHeader\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1b\n" +
@@ -3011,7 +3030,10 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x11include_sensitive\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\x10includeSensitive\x12!\n" +
 	"\tsize_hint\x18\t \x01(\x04B\x04\xea\x84\x1c\x00R\bsizeHint\x12)\n" +
 	"\fdelete_paths\x18\n" +
-	" \x03(\fB\x06\xea\x84\x1c\x02\b\x06R\vdeletePathsB\r\n" +
+	" \x03(\fB\x06\xea\x84\x1c\x02\b\x06R\vdeletePaths\x12<\n" +
+	"\bmodified\x18\v \x01(\v2\x1a.google.protobuf.TimestampB\x04\xea\x84\x1c\x00R\bmodified\x12#\n" +
+	"\n" +
+	"keep_times\x18\f \x01(\bB\x04\xea\x84\x1c\x00R\tkeepTimesB\r\n" +
 	"\v_concurrent\"\xc8\x01\n" +
 	"\x12UploadFileResponse\x12#\n" +
 	"\rbytes_written\x18\x01 \x01(\x04R\fbytesWritten\x12'\n" +
@@ -3277,67 +3299,68 @@ var file_skerry_v1_file_proto_depIdxs = []int32{
 	35, // 8: skerry.v1.WriteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
 	8,  // 9: skerry.v1.UploadFileRequest.header:type_name -> skerry.v1.UploadHeader
 	32, // 10: skerry.v1.UploadHeader.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 11: skerry.v1.UploadFileResponse.file:type_name -> skerry.v1.FileInfo
-	35, // 12: skerry.v1.UploadFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	10, // 13: skerry.v1.UploadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
-	36, // 14: skerry.v1.ArchiveSummary.skipped:type_name -> skerry.v1.Skipped
-	32, // 15: skerry.v1.DownloadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 16: skerry.v1.DownloadFileResponse.header:type_name -> skerry.v1.FileInfo
-	10, // 17: skerry.v1.DownloadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
-	13, // 18: skerry.v1.DownloadFileResponse.manifest:type_name -> skerry.v1.ManifestEntry
-	14, // 19: skerry.v1.DownloadFileResponse.ignore_files:type_name -> skerry.v1.IgnoreFile
-	32, // 20: skerry.v1.DeleteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	35, // 21: skerry.v1.DeleteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	37, // 22: skerry.v1.DeleteFileResponse.changes:type_name -> skerry.v1.Changes
-	32, // 23: skerry.v1.FileHistoryRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	19, // 24: skerry.v1.FileHistoryResponse.revisions:type_name -> skerry.v1.FileRevision
-	2,  // 25: skerry.v1.FileRevision.file:type_name -> skerry.v1.FileInfo
-	38, // 26: skerry.v1.FileRevision.revision:type_name -> skerry.v1.Revision
-	32, // 27: skerry.v1.EditFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 28: skerry.v1.EditFileResponse.file:type_name -> skerry.v1.FileInfo
-	35, // 29: skerry.v1.EditFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	32, // 30: skerry.v1.GrepFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	24, // 31: skerry.v1.GrepFilesResponse.matches:type_name -> skerry.v1.GrepMatch
-	32, // 32: skerry.v1.GlobFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 33: skerry.v1.GlobFilesResponse.files:type_name -> skerry.v1.FileInfo
-	32, // 34: skerry.v1.GetFileProvenanceRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 35: skerry.v1.GetFileProvenanceResponse.file:type_name -> skerry.v1.FileInfo
-	29, // 36: skerry.v1.GetFileProvenanceResponse.revisions:type_name -> skerry.v1.FileOrigin
-	19, // 37: skerry.v1.FileOrigin.revision:type_name -> skerry.v1.FileRevision
-	30, // 38: skerry.v1.FileOrigin.execution:type_name -> skerry.v1.ExecutionOrigin
-	31, // 39: skerry.v1.FileOrigin.transfer:type_name -> skerry.v1.TransferOrigin
-	39, // 40: skerry.v1.FileOrigin.artifact:type_name -> skerry.v1.ArtifactReference
-	39, // 41: skerry.v1.FileOrigin.artifact_versions:type_name -> skerry.v1.ArtifactReference
-	30, // 42: skerry.v1.FileOrigin.overlapping:type_name -> skerry.v1.ExecutionOrigin
-	40, // 43: skerry.v1.ExecutionOrigin.command:type_name -> skerry.v1.Command
-	41, // 44: skerry.v1.ExecutionOrigin.environment:type_name -> skerry.v1.EnvironmentUse
-	0,  // 45: skerry.v1.FileService.ListFiles:input_type -> skerry.v1.ListFilesRequest
-	3,  // 46: skerry.v1.FileService.ReadFile:input_type -> skerry.v1.ReadFileRequest
-	5,  // 47: skerry.v1.FileService.WriteFile:input_type -> skerry.v1.WriteFileRequest
-	7,  // 48: skerry.v1.FileService.UploadFile:input_type -> skerry.v1.UploadFileRequest
-	11, // 49: skerry.v1.FileService.DownloadFile:input_type -> skerry.v1.DownloadFileRequest
-	15, // 50: skerry.v1.FileService.DeleteFile:input_type -> skerry.v1.DeleteFileRequest
-	17, // 51: skerry.v1.FileService.FileHistory:input_type -> skerry.v1.FileHistoryRequest
-	20, // 52: skerry.v1.FileService.EditFile:input_type -> skerry.v1.EditFileRequest
-	22, // 53: skerry.v1.FileService.GrepFiles:input_type -> skerry.v1.GrepFilesRequest
-	25, // 54: skerry.v1.FileService.GlobFiles:input_type -> skerry.v1.GlobFilesRequest
-	27, // 55: skerry.v1.FileService.GetFileProvenance:input_type -> skerry.v1.GetFileProvenanceRequest
-	1,  // 56: skerry.v1.FileService.ListFiles:output_type -> skerry.v1.ListFilesResponse
-	4,  // 57: skerry.v1.FileService.ReadFile:output_type -> skerry.v1.ReadFileResponse
-	6,  // 58: skerry.v1.FileService.WriteFile:output_type -> skerry.v1.WriteFileResponse
-	9,  // 59: skerry.v1.FileService.UploadFile:output_type -> skerry.v1.UploadFileResponse
-	12, // 60: skerry.v1.FileService.DownloadFile:output_type -> skerry.v1.DownloadFileResponse
-	16, // 61: skerry.v1.FileService.DeleteFile:output_type -> skerry.v1.DeleteFileResponse
-	18, // 62: skerry.v1.FileService.FileHistory:output_type -> skerry.v1.FileHistoryResponse
-	21, // 63: skerry.v1.FileService.EditFile:output_type -> skerry.v1.EditFileResponse
-	23, // 64: skerry.v1.FileService.GrepFiles:output_type -> skerry.v1.GrepFilesResponse
-	26, // 65: skerry.v1.FileService.GlobFiles:output_type -> skerry.v1.GlobFilesResponse
-	28, // 66: skerry.v1.FileService.GetFileProvenance:output_type -> skerry.v1.GetFileProvenanceResponse
-	56, // [56:67] is the sub-list for method output_type
-	45, // [45:56] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	33, // 11: skerry.v1.UploadHeader.modified:type_name -> google.protobuf.Timestamp
+	2,  // 12: skerry.v1.UploadFileResponse.file:type_name -> skerry.v1.FileInfo
+	35, // 13: skerry.v1.UploadFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	10, // 14: skerry.v1.UploadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
+	36, // 15: skerry.v1.ArchiveSummary.skipped:type_name -> skerry.v1.Skipped
+	32, // 16: skerry.v1.DownloadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 17: skerry.v1.DownloadFileResponse.header:type_name -> skerry.v1.FileInfo
+	10, // 18: skerry.v1.DownloadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
+	13, // 19: skerry.v1.DownloadFileResponse.manifest:type_name -> skerry.v1.ManifestEntry
+	14, // 20: skerry.v1.DownloadFileResponse.ignore_files:type_name -> skerry.v1.IgnoreFile
+	32, // 21: skerry.v1.DeleteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	35, // 22: skerry.v1.DeleteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	37, // 23: skerry.v1.DeleteFileResponse.changes:type_name -> skerry.v1.Changes
+	32, // 24: skerry.v1.FileHistoryRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	19, // 25: skerry.v1.FileHistoryResponse.revisions:type_name -> skerry.v1.FileRevision
+	2,  // 26: skerry.v1.FileRevision.file:type_name -> skerry.v1.FileInfo
+	38, // 27: skerry.v1.FileRevision.revision:type_name -> skerry.v1.Revision
+	32, // 28: skerry.v1.EditFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 29: skerry.v1.EditFileResponse.file:type_name -> skerry.v1.FileInfo
+	35, // 30: skerry.v1.EditFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	32, // 31: skerry.v1.GrepFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	24, // 32: skerry.v1.GrepFilesResponse.matches:type_name -> skerry.v1.GrepMatch
+	32, // 33: skerry.v1.GlobFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 34: skerry.v1.GlobFilesResponse.files:type_name -> skerry.v1.FileInfo
+	32, // 35: skerry.v1.GetFileProvenanceRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 36: skerry.v1.GetFileProvenanceResponse.file:type_name -> skerry.v1.FileInfo
+	29, // 37: skerry.v1.GetFileProvenanceResponse.revisions:type_name -> skerry.v1.FileOrigin
+	19, // 38: skerry.v1.FileOrigin.revision:type_name -> skerry.v1.FileRevision
+	30, // 39: skerry.v1.FileOrigin.execution:type_name -> skerry.v1.ExecutionOrigin
+	31, // 40: skerry.v1.FileOrigin.transfer:type_name -> skerry.v1.TransferOrigin
+	39, // 41: skerry.v1.FileOrigin.artifact:type_name -> skerry.v1.ArtifactReference
+	39, // 42: skerry.v1.FileOrigin.artifact_versions:type_name -> skerry.v1.ArtifactReference
+	30, // 43: skerry.v1.FileOrigin.overlapping:type_name -> skerry.v1.ExecutionOrigin
+	40, // 44: skerry.v1.ExecutionOrigin.command:type_name -> skerry.v1.Command
+	41, // 45: skerry.v1.ExecutionOrigin.environment:type_name -> skerry.v1.EnvironmentUse
+	0,  // 46: skerry.v1.FileService.ListFiles:input_type -> skerry.v1.ListFilesRequest
+	3,  // 47: skerry.v1.FileService.ReadFile:input_type -> skerry.v1.ReadFileRequest
+	5,  // 48: skerry.v1.FileService.WriteFile:input_type -> skerry.v1.WriteFileRequest
+	7,  // 49: skerry.v1.FileService.UploadFile:input_type -> skerry.v1.UploadFileRequest
+	11, // 50: skerry.v1.FileService.DownloadFile:input_type -> skerry.v1.DownloadFileRequest
+	15, // 51: skerry.v1.FileService.DeleteFile:input_type -> skerry.v1.DeleteFileRequest
+	17, // 52: skerry.v1.FileService.FileHistory:input_type -> skerry.v1.FileHistoryRequest
+	20, // 53: skerry.v1.FileService.EditFile:input_type -> skerry.v1.EditFileRequest
+	22, // 54: skerry.v1.FileService.GrepFiles:input_type -> skerry.v1.GrepFilesRequest
+	25, // 55: skerry.v1.FileService.GlobFiles:input_type -> skerry.v1.GlobFilesRequest
+	27, // 56: skerry.v1.FileService.GetFileProvenance:input_type -> skerry.v1.GetFileProvenanceRequest
+	1,  // 57: skerry.v1.FileService.ListFiles:output_type -> skerry.v1.ListFilesResponse
+	4,  // 58: skerry.v1.FileService.ReadFile:output_type -> skerry.v1.ReadFileResponse
+	6,  // 59: skerry.v1.FileService.WriteFile:output_type -> skerry.v1.WriteFileResponse
+	9,  // 60: skerry.v1.FileService.UploadFile:output_type -> skerry.v1.UploadFileResponse
+	12, // 61: skerry.v1.FileService.DownloadFile:output_type -> skerry.v1.DownloadFileResponse
+	16, // 62: skerry.v1.FileService.DeleteFile:output_type -> skerry.v1.DeleteFileResponse
+	18, // 63: skerry.v1.FileService.FileHistory:output_type -> skerry.v1.FileHistoryResponse
+	21, // 64: skerry.v1.FileService.EditFile:output_type -> skerry.v1.EditFileResponse
+	23, // 65: skerry.v1.FileService.GrepFiles:output_type -> skerry.v1.GrepFilesResponse
+	26, // 66: skerry.v1.FileService.GlobFiles:output_type -> skerry.v1.GlobFilesResponse
+	28, // 67: skerry.v1.FileService.GetFileProvenance:output_type -> skerry.v1.GetFileProvenanceResponse
+	57, // [57:68] is the sub-list for method output_type
+	46, // [46:57] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_file_proto_init() }

@@ -107,7 +107,7 @@ func (g *getter) get(ctx context.Context, source, dest string, several bool) err
 		watch.Note(parent + name)
 		err = saveDownload(d, cmp.Or(parent, "./"), name, shown, backups)
 		if err == nil {
-			filecopy.KeepOutdated(parent+name, d.Info.Mtime.AsTime())
+			filecopy.SetDownloadTime(parent+name, d.Info.Mtime.AsTime())
 		}
 	}
 	shown.clear()

@@ -11,6 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
@@ -101,7 +102,7 @@ func (p *putter) putFile(ctx context.Context, local, remote string) error {
 	defer func() { _ = in.Close() }()
 	shown := p.app.progress(remote, info.size)
 	res, err := filecopy.Upload(ctx, p.api.Files, &skerryv1.UploadHeader{Workspace: p.workspace, Path: remote, IfExists: p.ifExists, Concurrent: p.concurrent, Mode: info.mode, SizeHint: info.size,
-		IncludeSensitive: p.sensitive}, io.TeeReader(in, shown))
+		IncludeSensitive: p.sensitive, Modified: info.modified}, io.TeeReader(in, shown))
 	shown.clear()
 	if err != nil {
 		return err
@@ -162,8 +163,9 @@ func (p *putter) sendArchive(ctx context.Context, label string) (*skerryv1.Uploa
 
 // inputInfo is zero where it is not known.
 type inputInfo struct {
-	mode uint32
-	size uint64
+	mode     uint32
+	size     uint64
+	modified *timestamppb.Timestamp
 }
 
 // openInput opens a file or standard input. Reading a regular file fails if it is rewritten.
@@ -182,5 +184,5 @@ func (a *app) openInput(name string) (io.ReadCloser, inputInfo, error) {
 	if info.IsDir() {
 		return nil, inputInfo{}, errors.Join(fmt.Errorf("%s is a directory", name), f.Close())
 	}
-	return filecopy.Steady(f, name), inputInfo{mode: uint32(info.Mode().Perm()), size: uint64(max(info.Size(), 0))}, nil
+	return filecopy.Steady(f, name), inputInfo{mode: uint32(info.Mode().Perm()), size: uint64(max(info.Size(), 0)), modified: timestamppb.New(info.ModTime())}, nil
 }

@@ -205,8 +205,12 @@ func (p *instanceCopier) get(ctx context.Context, source, dest string, several b
 		return fmt.Errorf("%s is a device or pipe; copy to - and redirect the output", dest)
 	}
 	watch.Note(dest)
-	return backups.Write(dest, fs.FileMode(info.GetMode()&0o755), func(f *os.File) error {
+	err = backups.Write(dest, fs.FileMode(info.GetMode()&0o755), func(f *os.File) error {
 		_, err := io.Copy(io.MultiWriter(f, shown), content)
 		return err
 	})
+	if err == nil {
+		filecopy.SetDownloadTime(dest, info.GetModified().AsTime())
+	}
+	return err
 }
