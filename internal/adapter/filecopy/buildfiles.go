@@ -30,19 +30,16 @@ func (pr *project) readTargets(ctx context.Context, local *Local, there *remote)
 		return from.open(ctx, file)
 	}
 	buildFiles := map[string]bool{}
-	add := func(top *node, base string) {
-		top.walkDirs(".", func(dir string) {
-			for name, n := range top.at(dir).children {
-				if makefile.IsBuildFile(name) && !n.isDir() {
-					buildFiles[path.Join(base, dir, name)] = true
-				}
+	for _, file := range pr.buildFilesAbove {
+		buildFiles[file] = true
+	}
+	p.dest.top.walkDirs(".", func(dir string) {
+		for name, n := range p.dest.top.at(dir).children {
+			if makefile.IsBuildFile(name) && !n.isDir() {
+				buildFiles[path.Join(pr.synced, dir, name)] = true
 			}
-		})
-	}
-	add(p.dest.top, pr.synced)
-	if pr.synced != "." {
-		add(pr.dest.top, ".")
-	}
+		}
+	})
 	for _, s := range p.unchanged {
 		tree.isLocal[s.path] = true
 	}
@@ -92,8 +89,8 @@ func (t mergedTree) openSynced(at string) (io.ReadCloser, error) {
 
 func (t mergedTree) Has(file string) bool {
 	at, isSynced := relative(t.synced, file)
-	if !isSynced {
-		return t.dest.top.at(file) != nil
+	if !isSynced { // only a file's neighbours are asked for, and no file outside is copied
+		return false
 	}
 	return t.planner.source.top.at(at) != nil || t.planner.dest.top.at(at) != nil
 }

@@ -38,7 +38,8 @@ func keepOutdated(parent, top string, files []filetime.File) {
 	if err != nil {
 		return
 	}
-	dir := outermostBuildDir(copied)
+	home, _ := os.UserHomeDir() // without one, the search ends at the root
+	dir := outermostBuildDir(copied, home)
 	base, _ := relative(dir, copied)
 	files = slices.Clone(files)
 	for i, f := range files {
@@ -48,14 +49,22 @@ func keepOutdated(parent, top string, files []filetime.File) {
 	makefile.Destination{Dir: dir, Unconfined: true}.KeepOutdated(files)
 }
 
-// outermostBuildDir returns the highest directory above a path that has a build file, or the path itself. It stays below the home directory.
-func outermostBuildDir(name string) string {
-	home, _ := os.UserHomeDir() // without one, the search ends at the root
+// outermostBuildDir returns the highest directory above a path that has a build file, or the path itself. It stays below limit.
+func outermostBuildDir(name, limit string) string {
 	found := name
-	for dir := filepath.Dir(name); dir != home && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+	for dir := filepath.Dir(name); dir != limit && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if hasBuildFile(dir) {
 			found = dir
 		}
 	}
 	return found
+}
+
+func hasBuildFile(dir string) bool {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = root.Close() }()
+	return len(makefile.Dir{Root: root}.BuildFilesAbove(".")) > 0
 }

@@ -4,88 +4,116 @@ import (
 	"context"
 	"os"
 	"path"
+	"path/filepath"
+	"sync"
 
 	"skerry.internal/internal/format/makefile"
 )
 
-// project is the synced directory, or the directory above it in which a build may run.
+// maxProbes limits the files that an upload asks for above its directory.
+const maxProbes = 32
+
+// project is the destination's synced directory, or the outermost one above it that has a build file.
 // Its methods take paths that are relative to the synced directory.
 type project struct {
 	planner *planner
 	// synced is the path of the synced directory in the project.
 	synced string
-	// local, there and dest are the project's top. dest is the destination's tree.
+	// buildFilesAbove has those of the directories above the synced one.
+	buildFilesAbove []string
+	// The top of a larger project is local for a download, and there for an upload.
 	local   *Local
 	there   *remote
-	dest    side
 	targets *makefile.Targets
 }
 
-func (p *planner) openProject(ctx context.Context, local *Local, there *remote) (_ *project, err error) {
-	top, synced := p.projectTop(local, there)
-	pr := &project{planner: p, synced: synced, local: local, there: there, dest: p.dest}
-	if synced != "." {
-		if err := pr.openAbove(ctx, top); err != nil {
-			return nil, err
-		}
+func (p *planner) openProject(ctx context.Context, local *Local, there *remote) *project {
+	pr := &project{planner: p, synced: "."}
+	if p.upload {
+		pr.findInWorkspace(ctx, there)
+	} else {
+		pr.findLocally(local)
 	}
 	pr.targets = pr.readTargets(ctx, local, there)
-	return pr, nil
+	return pr
 }
 
-// projectTop returns the outermost pair above the synced one that has been synced too, or that has a local build file.
-// It stays below the home directory, and in the directory that a model is allowed to use.
-func (p *planner) projectTop(local *Local, there *remote) (top pair, synced string) {
-	top, synced = pair{local.Path, path.Clean(there.path)}, "."
-	home, _ := os.UserHomeDir() // without one, the search ends where the names differ
-	below, key, inRoot := ".", p.record.prefix, local.name
-	for above, name, ok := top.parent(); ok && above.local != home; above, name, ok = above.parent() {
-		if local.forModel && inRoot == "." {
-			break
-		}
-		below = path.Join(name, below)
-		key = path.Dir(key)
-		inRoot = path.Dir(inRoot)
-		if p.record.stored[key].Kind == "dir" || hasBuildFile(above.local) {
-			top, synced = above, below
-		}
+// findLocally stays below the home directory, and in the directory that a model is allowed to use.
+func (pr *project) findLocally(local *Local) {
+	limit, _ := os.UserHomeDir() // without one, the search ends at the root
+	if local.forModel {
+		limit = filepath.Dir(local.root.Name())
 	}
-	return top, synced
-}
-
-func hasBuildFile(dir string) bool {
-	root, err := os.OpenRoot(dir)
+	top := outermostBuildDir(local.Path, limit)
+	if top == local.Path {
+		return
+	}
+	above, err := OpenLocal(top, nil)
 	if err != nil {
-		return false
+		return
 	}
-	defer func() { _ = root.Close() }()
-	return makefile.Dir{Root: root}.HasBuildFile()
+	if err := above.makeDir(); err != nil { // it exists, and is only opened
+		above.Close()
+		return
+	}
+	pr.local = above
+	pr.synced, _ = relative(top, local.Path)
+	pr.buildFilesAbove = makefile.Dir{Root: above.dir}.BuildFilesAbove(pr.synced)
 }
 
-// openAbove reads the destination's tree of a project that is larger than the synced directory.
-func (pr *project) openAbove(ctx context.Context, top pair) (err error) {
-	above := *pr.there
-	above.path = top.remote
-	if top.remote == "." {
+// findInWorkspace asks for the usual names in all directories at once.
+func (pr *project) findInWorkspace(ctx context.Context, there *remote) {
+	var files []string
+	for dir := path.Clean(there.path); dir != "."; {
+		dir = path.Dir(dir)
+		for _, name := range makefile.UsualNames() {
+			files = append(files, path.Join(dir, name))
+		}
+	}
+	exists := make([]bool, len(files))
+	var probes sync.WaitGroup
+	for i := range files[:min(len(files), maxProbes)] {
+		probes.Go(func() {
+			probe := *there
+			probe.path = files[i]
+			n, _ := probe.file(ctx) // a sync does not fail for a file outside its directory
+			exists[i] = n != nil
+		})
+	}
+	probes.Wait()
+	var found []string
+	for i, file := range files {
+		if exists[i] {
+			found = append(found, file)
+		}
+	}
+	if len(found) == 0 {
+		return
+	}
+	top := path.Dir(found[len(found)-1])
+	above := *there
+	above.path = top
+	if top == "." {
 		above.path = ""
 	}
 	pr.there = &above
-	if pr.local, err = OpenLocal(top.local, nil); err != nil {
-		return err
+	pr.synced, _ = relative(top, there.path)
+	for _, file := range found {
+		file, _ = relative(top, file)
+		pr.buildFilesAbove = append(pr.buildFilesAbove, file)
 	}
-	if !pr.planner.upload {
-		pr.dest, err = scanLocal(ctx, pr.local, false)
-	} else if err = pr.local.makeDir(); err == nil { // it exists, and is only opened
-		pr.dest, err = above.list(ctx, false, false)
+}
+
+// listAbove reads the tree of a project that is larger than the synced directory.
+func (pr *project) listAbove(ctx context.Context) (side, error) {
+	if pr.local != nil {
+		return scanLocal(ctx, pr.local, false)
 	}
-	if err != nil {
-		pr.close()
-	}
-	return err
+	return pr.there.list(ctx, false, false)
 }
 
 func (pr *project) close() {
-	if pr.synced != "." {
+	if pr.local != nil {
 		pr.local.Close()
 	}
 }

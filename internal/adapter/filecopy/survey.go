@@ -45,7 +45,9 @@ func (pr *project) survey(ctx context.Context) destTimes {
 	}
 	s.walk(ctx, s.base, s.tree.top)
 	if pr.synced != "." {
-		s.tree = pr.dest
+		above, err := pr.listAbove(ctx)
+		found.unseen = found.unseen || err != nil // a sync does not fail for what is outside its directory
+		s.tree = above
 		s.base = "."
 		s.walk(ctx, s.base, s.tree.top)
 	}

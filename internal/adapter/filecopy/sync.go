@@ -147,9 +147,7 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 		return nil, err
 	}
 	p.settle()
-	if err := p.planTimes(ctx, local, there); err != nil {
-		return nil, err
-	}
+	p.planTimes(ctx, local, there)
 	if err := p.checkRules(unknownRules(near.above.repository, near.top)); err != nil {
 		return nil, err
 	}

@@ -25,15 +25,13 @@ type timing struct {
 // planTimes gives each entry the time that it has at the source, as rsync -a does. It departs from that only
 // if both sides have worked since the last sync, and the Makefiles say which file is the source and which
 // the output. A rule that it cannot read thus leaves the result of rsync.
-func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) error {
+func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 	if len(p.copies)+len(p.deletions) == 0 && !slices.ContainsFunc(slices.Concat(p.unchanged, p.dirs), step.isNewerAtSource) {
-		return nil
+		return
 	}
-	project, err := p.openProject(ctx, local, there)
-	if err != nil {
-		return err
-	}
+	project := p.openProject(ctx, local, there)
 	defer project.close()
+	p.isPlainCopy = p.upload && p.dest.top == nil && project.targets.IsEmpty()
 	t := timing{planner: p, project: project, rewritten: map[string]bool{}}
 	for _, s := range slices.Concat(p.deletions, p.copies) {
 		t.rewritten[path.Dir(s.path)] = true
@@ -47,7 +45,6 @@ func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) er
 			p.touches = append(p.touches, *s)
 		}
 	}
-	return nil
 }
 
 // isNewerAtSource ignores the digits that the destination's file system may have dropped.

@@ -73,8 +73,10 @@ func Renewable(dir string, candidates, copied []filetime.File) []filetime.File {
 // TargetsAbove reads the build files that apply to some files.
 func (d Dir) TargetsAbove(files []filetime.File) *Targets { return Read(d, d.buildFilesAbove(files)) }
 
-// HasBuildFile reports whether a build may run in the directory itself.
-func (d Dir) HasBuildFile() bool { return len(d.buildFilesAbove([]filetime.File{{Path: "."}})) > 0 }
+// BuildFilesAbove lists the build files of the directories above a path. For ".", they are those of the directory itself.
+func (d Dir) BuildFilesAbove(file string) []string {
+	return d.buildFilesAbove([]filetime.File{{Path: file}})
+}
 
 // buildFilesAbove lists the build files that apply to some files.
 func (d Dir) buildFilesAbove(files []filetime.File) (found []string) {

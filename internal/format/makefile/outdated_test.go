@@ -127,6 +127,7 @@ func TestOnlyAnUnconfinedSearchLooksOutside(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestTheSearchForOutdatedFilesIsLimited(t *testing.T) {
 	var words strings.Builder
 	for i := range 50_000 {

@@ -59,6 +59,9 @@ type Targets struct {
 // IsBuildFile reports whether a base name belongs to a program that builds by comparing times.
 func IsBuildFile(name string) bool { return isMakefile(name) || isOtherBuildFile(name) }
 
+// UsualNames returns the names of the build files that programs read by default.
+func UsualNames() []string { return slices.Concat(defaultNames, []string{"Snakefile"}) }
+
 func isMakefile(name string) bool {
 	return slices.Contains(defaultNames, name) || path.Ext(name) == ".mk" || strings.HasPrefix(name, "Makefile.")
 }
@@ -181,6 +184,9 @@ func (t *Targets) NeedsBelow(dir string) bool { return t.needed.dirs[dir] }
 // NeedsOutside reports whether a rule has a prerequisite that may be outside the tree.
 func (t *Targets) NeedsOutside() bool { return t.needsAbsolute || t.needed.dirs[".."] }
 
+// IsEmpty reports whether there is no build file.
+func (t *Targets) IsEmpty() bool { return len(t.makeDirs)+len(t.vague) == 0 }
+
 // NeedsUnknown reports whether only make can compute one of the prerequisites.
 func (t *Targets) NeedsUnknown() bool { return t.needsUnknown }
 
@@ -194,11 +200,9 @@ func (t *Targets) MayNeed(file string) bool {
 // MayNeedBelow reports whether a rule may have a prerequisite below a directory.
 func (t *Targets) MayNeedBelow(dir string) bool { return t.needsUnknown || t.needed.mayHaveBelow(dir) }
 
-// MayBuildBelow reports whether a rule may have a target below a directory.
+// MayBuildBelow reports whether a rule other than the built-in ones may have a target below a directory.
 func (t *Targets) MayBuildBelow(dir string) bool {
-	return t.Match(path.Join(dir, "any.o")) || t.named.mayHaveBelow(dir) || slices.ContainsFunc(t.parsed, func(m parsedMakefile) bool {
-		return strings.HasPrefix(m.dir+"/", dir+"/")
-	})
+	return t.vague[dir] || t.Match(dir) || t.named.mayHaveBelow(dir)
 }
 
 // topmost returns the highest of dirs that contains a file, or "".
