@@ -11,9 +11,6 @@ import (
 // maxExpansion limits the text that the variables of a Makefile expand to, as a multiple of its size.
 const maxExpansion = 16
 
-// maxDepth limits the nesting of references.
-const maxDepth = 20
-
 // maxIncludes limits the files that one Makefile includes.
 const maxIncludes = 200
 
@@ -23,8 +20,11 @@ var opaque = []string{"load", "vpath", "VPATH", ".RECIPEPREFIX"}
 // includes are the directives that read other files.
 var includes = []string{"include", "-include", "sinclude"}
 
-// ruleless are the suffixes of included files that add no targets: a compiler's lists of headers, and variables.
-var ruleless = []string{".d", ".env"}
+// conditions are the directives that begin a conditional.
+var conditions = []string{"ifdef", "ifndef", "ifeq", "ifneq"}
+
+// modifiers are the words that can precede an assignment.
+var modifiers = []string{"export", "override", "private"}
 
 // messages are the functions that expand to nothing.
 var messages = []string{"$(info", "$(warning", "$(error"}
@@ -32,106 +32,188 @@ var messages = []string{"$(info", "$(warning", "$(error"}
 // parser reads GNU make's syntax. It takes both branches of each conditional.
 type parser struct {
 	// read returns the text of an included file.
-	read     func(file string) (string, error)
-	included map[string]bool
-	// values has every value that a variable is assigned anywhere.
-	values map[string][]string
+	read      func(file string) (string, error)
+	included  map[string]bool
+	variables variables
+	// expanding has the variables whose values are being expanded.
+	expanding map[string]bool
 	// targets and prerequisites are not expanded yet.
 	targets, prerequisites []string
 	// rules has those of them that are in the text, in pairs.
 	rules []rule
-	// phony has the unexpanded words that are declared to be no files.
-	phony map[string]bool
-	// size is the number of bytes that were read, and remaining the number that may still be expanded.
+	// phony has the unexpanded words that are declared to be no files, and suffixes has those of .SUFFIXES.
+	phony, suffixes map[string]bool
+	// usedOutsideDir is set when a path is expanded whose directory comes from the environment, as in $(HOME)/data.
+	usedOutsideDir bool
+	// inRecipe is set if a line that starts with a tab belongs to a recipe.
+	inRecipe bool
+	// size is the number of bytes that the files count for, and remaining the number that may still be expanded.
 	size, remaining int
 }
 
 // rule has the two unexpanded lists of one rule.
 type rule struct{ targets, prerequisites string }
 
-// rules has patterns for the files in a Makefile's rules, relative to its directory.
-type rules struct {
-	targets, prerequisites []string
-	parser                 *parser
-}
-
-func parse(text string, read func(file string) (string, error)) rules {
-	p := &parser{read: read, included: map[string]bool{}, values: map[string][]string{}, phony: map[string]bool{}}
-	p.file(text)
-	r := rules{parser: p, targets: p.patterns(p.targets)}
-	r.prerequisites = p.patterns(p.prerequisites)
-	return r
-}
-
-func (p *parser) patterns(lists []string) (patterns []string) {
-	seen := map[string]bool{}
-	for _, list := range lists {
-		if p.phony[strings.TrimSpace(list)] {
-			continue
-		}
-		for word := range strings.FieldsSeq(p.expand(list, place{})) {
-			if p.phony[word] || seen[word] {
-				continue
-			}
-			seen[word] = true
-			patterns = append(patterns, patternsOf(word)...)
-		}
-	}
-	return patterns
+func newParser(read func(file string) (string, error)) *parser {
+	return &parser{read: read, included: map[string]bool{}, variables: newVariables(), expanding: map[string]bool{},
+		phony: map[string]bool{}, suffixes: map[string]bool{}}
 }
 
 func (p *parser) file(text string) {
-	p.size += len(text)
-	p.remaining += maxExpansion * len(text)
+	p.size += len(text) + openCost
+	p.remaining += maxExpansion * (len(text) + openCost)
 	text = strings.TrimPrefix(text, "\uFEFF")
-	text = strings.NewReplacer("\\\r\n", " ", "\\\n", " ").Replace(text)
+	text = strings.NewReplacer("\\\r\n", " ", "\\\n", " ", `\#`, anyText).Replace(text)
 	for line := range strings.Lines(text) {
 		p.line(line)
 	}
 }
 
+// statement is a line, split at its first colon or equals sign.
+type statement struct {
+	// words are those before the split. left is their text, and right is the text after the colons.
+	words       []string
+	left, right string
+	isSplit     bool
+}
+
+func newStatement(line string) statement {
+	s := statement{left: line}
+	if at := indexOutsideReferences(line, ":="); at >= 0 {
+		s = statement{left: line[:at], right: strings.TrimLeft(line[at:], ":"), isSplit: true}
+	}
+	s.words = strings.Fields(strings.TrimRight(s.left, "+?!"))
+	return s
+}
+
+// assignment returns the parts of a statement that is one.
+func (s statement) assignment() (name, operator, value string, ok bool) {
+	value, ok = strings.CutPrefix(s.right, "=")
+	name = strings.TrimRight(s.left, "+?!")
+	operator = s.left[len(name):]
+	if !strings.Contains(name, "$") {
+		name = s.words[len(s.words)-1]
+	}
+	return strings.TrimSpace(name), operator, value, ok
+}
+
 func (p *parser) line(line string) {
-	line, _, _ = strings.Cut(line, "#")
-	at := indexOutsideReferences(line, ":=")
-	left, right := line, ""
-	if at >= 0 {
-		left, right = line[:at], strings.TrimLeft(line[at:], ":")
-	}
-	words := strings.Fields(strings.TrimRight(left, "+?!"))
-	value, isAssignment := strings.CutPrefix(right, "=")
-	if len(words) == 0 {
+	line, _, _ = cutOutsideReferences(line, "#")
+	s := newStatement(line)
+	if len(s.words) == 0 {
 		return
 	}
-	if strings.HasPrefix(line, "\t") { // a recipe, or an indented line of a conditional
-		switch {
-		case isAssignment && len(words) == 1:
-			p.assign(words[0], left, value)
-		case at < 0 && slices.Contains(includes, words[0]):
-			p.include(words[0], strings.Join(words[1:], " "))
-		}
+	if p.inRecipe && strings.HasPrefix(line, "\t") {
+		p.recipe(line, s)
 		return
 	}
-	switch {
-	case slices.Contains(opaque, words[0]), strings.Contains(line, "$(eval"), strings.Contains(line, "${eval"):
+	if strings.Contains(line, "$(eval") || strings.Contains(line, "${eval") {
+		p.addUnknownRules()
+	}
+	if p.block(line, s) {
+		return
+	}
+	name, operator, value, isAssignment := s.assignment()
+	p.inRecipe = s.isSplit && !isAssignment
+	switch first := s.words[0]; {
+	case slices.Contains(opaque, first), isAssignment && slices.Contains(opaque, name):
 		p.addUnknownRules()
 	case isAssignment:
-		p.assign(words[len(words)-1], left, value)
-	case words[0] == ".PHONY":
-		p.phony[strings.TrimSpace(right)] = true
-		for word := range strings.FieldsSeq(right) {
-			p.phony[word] = true
+		p.variables.assign(name, operator, value)
+	case s.isSplit:
+		p.addRule(s)
+	case slices.Contains(includes, first):
+		p.include(first, strings.Join(s.words[1:], " "))
+	case first == "undefine":
+		p.variables.add(name, "")
+	case strings.HasPrefix(first, "$") && !slices.Contains(messages, first): // it may expand to a rule
+		p.addUnknownRules()
+	}
+}
+
+// block reports whether a line begins, continues or ends a conditional or a definition.
+func (p *parser) block(line string, s statement) bool {
+	define := slices.IndexFunc(s.words, func(word string) bool { return !slices.Contains(modifiers, word) })
+	switch first := s.words[0]; {
+	case slices.Contains(conditions, first):
+		p.variables.beginBlock(strings.Fields(line))
+	case s.isSplit && len(s.words) == 1: // a target or a variable that is named like a directive
+		return false
+	case first == "else":
+		p.variables.beginBranch(strings.Fields(line)[1:])
+	case first == "endif", first == "endef":
+		p.variables.endBlock()
+	case define >= 0 && s.words[define] == "define":
+		p.variables.assign(s.words[len(s.words)-1], "", anyText)
+		p.variables.beginBlock(nil)
+		p.inRecipe = true
+	default:
+		return false
+	}
+	return true
+}
+
+func (p *parser) addRule(s statement) {
+	switch s.words[0] {
+	case ".PHONY":
+		if !p.variables.inBlock() { // otherwise they can still be files
+			p.phony[strings.TrimSpace(s.right)] = true
+			addWords(p.phony, s.right)
 		}
-	case at >= 0:
-		prerequisites, _, _ := strings.Cut(right, ";")
-		r := rule{strings.TrimSuffix(left, "&"), prerequisites}
+	case ".SUFFIXES":
+		addWords(p.suffixes, s.right)
+	default:
+		prerequisites, _, _ := cutOutsideReferences(s.right, ";")
+		r := rule{strings.TrimSuffix(s.left, "&"), prerequisites}
 		p.rules = append(p.rules, r)
 		p.targets = append(p.targets, r.targets)
 		p.prerequisites = append(p.prerequisites, r.prerequisites)
-	case slices.Contains(includes, words[0]):
-		p.include(words[0], strings.Join(words[1:], " "))
-	case strings.HasPrefix(words[0], "$") && !slices.Contains(messages, words[0]): // it may expand to a rule
-		p.addUnknownRules()
 	}
+}
+
+func addWords(set map[string]bool, text string) {
+	for word := range strings.FieldsSeq(text) {
+		set[word] = true
+	}
+}
+
+// recipe takes an indented line after a rule. That is a statement instead, if the rule is in a branch that make skips.
+func (p *parser) recipe(line string, s statement) {
+	name, _, value, isAssignment := s.assignment()
+	switch {
+	case runsUnreadMakefile(line):
+		p.addUnknownRules()
+	case isAssignment && (len(s.words) == 1 || slices.Contains(modifiers, s.words[0])):
+		if len(p.variables.values[name]) == 0 {
+			p.variables.add(name, anyText)
+		}
+		p.variables.add(name, value)
+	case !s.isSplit && slices.Contains(includes, s.words[0]):
+		p.include(s.words[0], strings.Join(s.words[1:], " "))
+	}
+}
+
+// runsUnreadMakefile reports whether a command runs make -f with a file that Read does not find, or does not expect in that directory.
+func runsUnreadMakefile(command string) bool {
+	if strings.Contains(command, "MAKEFILE_LIST") { // it runs the same Makefile again
+		return false
+	}
+	inMake, isFile := false, false
+	for word := range strings.FieldsSeq(command) {
+		isExpected := isMakefile(path.Base(word)) && !slices.Contains(defaultNames, path.Base(word)) || slices.Contains(defaultNames, word)
+		if isFile && !isExpected {
+			return true
+		}
+		isFile = inMake && (word == "-f" || word == "--file")
+		switch strings.TrimLeft(word, "@+-") {
+		case "$(MAKE)", "${MAKE}", "make":
+			inMake = true
+		case "&&", "||", "|":
+			inMake = false
+		}
+		inMake = inMake && !strings.HasSuffix(word, ";")
+	}
+	return false
 }
 
 // addUnknownRules stands for rules that only make can read.
@@ -140,143 +222,34 @@ func (p *parser) addUnknownRules() {
 	p.prerequisites = append(p.prerequisites, anyText)
 }
 
-// assign takes the text before the equals sign as left.
-func (p *parser) assign(name, left, value string) {
-	p.values[name] = append(p.values[name], strings.TrimSpace(value))
-	isCommand, isDefault := strings.HasSuffix(left, "!"), strings.HasSuffix(left, "?")
-	if isCommand || isDefault {
-		p.values[name] = append(p.values[name], anyText)
-	}
-}
-
 func (p *parser) include(directive, files string) {
 	for file := range strings.FieldsSeq(p.expand(files, place{})) {
 		suffix := path.Ext(strings.TrimRight(file, anyText))
-		if suffix == ".d" {
+		if suffix == ".d" { // a compiler's list of headers
 			p.prerequisites = append(p.prerequisites, anyText)
 		}
-		if p.included[file] || slices.Contains(ruleless, suffix) {
+		if suffix == ".d" || p.included[file] {
 			continue
 		}
 		p.included[file] = true
-		if strings.ContainsAny(file, anyText+`?[\~`) || path.IsAbs(file) || len(p.included) > maxIncludes {
-			p.addUnknownRules()
-			continue
-		}
-		text, err := p.read(file)
-		isOptional := directive != "include"
+		isVague := strings.ContainsAny(file, anyText+`?[\~`) || path.IsAbs(file)
 		switch {
-		case err == nil:
-			p.file(text)
-		case !isOptional || !errors.Is(err, fs.ErrNotExist):
+		case len(p.included) > maxIncludes, isVague && suffix != ".env":
 			p.addUnknownRules()
+		case suffix == ".env": // it has only variables, and is not read because they may be secret
+			p.variables.forgetValues()
+		default:
+			p.readIncluded(file, directive != "include")
 		}
 	}
 }
 
-// indexOutsideReferences is strings.IndexAny for the text outside parentheses and braces.
-func indexOutsideReferences(text, chars string) int {
-	depth := 0
-	for i := range len(text) {
-		switch c := text[i]; {
-		case depth == 0 && strings.IndexByte(chars, c) >= 0:
-			return i
-		case c == '(' || c == '{':
-			depth++
-		case c == ')' || c == '}':
-			depth = max(0, depth-1)
-		}
-	}
-	return -1
-}
-
-// place is where a text is expanded.
-type place struct {
-	depth int
-	// joined is set if the text is only a part of a word.
-	joined bool
-}
-
-// expand replaces the references in a text.
-func (p *parser) expand(text string, at place) string {
-	p.remaining -= len(text) + 1
-	if at.depth > maxDepth || p.remaining < 0 {
-		return anyText
-	}
-	var out strings.Builder
-	for {
-		before, rest, found := strings.Cut(text, "$")
-		out.WriteString(before)
-		if !found {
-			return out.String()
-		}
-		end := -1
-		if strings.HasPrefix(rest, "(") || strings.HasPrefix(rest, "{") {
-			end = indexOutsideReferences(rest[1:], ")}")
-		}
-		if end < 0 { // a variable of one letter, or an error
-			return anyText
-		}
-		text = rest[end+2:]
-		joinedBefore := out.Len() > 0 && !isSpace(out.String()[out.Len()-1])
-		joinedAfter := text != "" && !isSpace(text[0])
-		out.WriteString(p.reference(rest[1:1+end], place{at.depth + 1, at.joined || joinedBefore || joinedAfter}))
-	}
-}
-
-func isSpace(c byte) bool { return strings.IndexByte(" \t\r\n", c) >= 0 }
-
-// reference expands the text between the parentheses of one reference.
-func (p *parser) reference(text string, at place) string {
-	affix := place{depth: at.depth, joined: true}
-	function, arguments, _ := strings.Cut(text, " ")
-	parts := strings.SplitN(arguments, ",", 3)
+func (p *parser) readIncluded(file string, isOptional bool) {
+	text, err := p.read(file)
 	switch {
-	case function == "wildcard":
-		return p.expand(arguments, at)
-	case function == "patsubst" && len(parts) == 3:
-		return anyText + p.expand(strings.TrimSpace(parts[1]), affix)
-	case function == "addprefix" && len(parts) > 1:
-		return p.expand(strings.TrimSpace(parts[0]), affix) + anyText
-	case function == "addsuffix" && len(parts) > 1:
-		return anyText + p.expand(strings.TrimSpace(parts[0]), affix)
+	case err == nil:
+		p.file(text)
+	case !isOptional || !errors.Is(err, fs.ErrNotExist):
+		p.addUnknownRules()
 	}
-	if _, substitution, ok := strings.Cut(text, ":"); ok && !strings.Contains(text, " ") { // as in $(SOURCES:.c=.o)
-		_, replacement, _ := strings.Cut(substitution, "=")
-		return anyText + p.expand(replacement, affix)
-	}
-	values, known := p.values[text]
-	if !known || p.remaining < 0 { // a function, a variable of the environment, or too much text
-		return anyText
-	}
-	expansion := p.expand(strings.Join(values, " "), at)
-	if len(values) == 1 || !at.joined {
-		return expansion
-	}
-	// Each value may be joined to the text around the reference.
-	p.remaining -= len(expansion) + 2*strings.Count(expansion, " ")
-	if p.remaining < 0 {
-		return anyText
-	}
-	return strings.ReplaceAll(anyText+expansion+anyText, " ", anyText+" "+anyText)
-}
-
-var wildcards = strings.NewReplacer("%", anyText, "?", anyText)
-
-// patternsOf converts one expanded word of a rule.
-func patternsOf(word string) []string {
-	if strings.HasPrefix(word, "/") {
-		return []string{absolute}
-	}
-	if strings.ContainsAny(word, `[\(`) {
-		return []string{anyText}
-	}
-	pattern := wildcards.Replace(word)
-	if strings.Contains(word, "%") && !strings.Contains(word, "/") { // make applies it in every directory
-		pattern = anyText + pattern
-	}
-	if suffixes := strings.Split(word, "."); len(suffixes) == 3 && suffixes[0] == "" { // a suffix rule, such as .c.o
-		return []string{pattern, anyText + "." + suffixes[2]}
-	}
-	return []string{pattern}
 }

@@ -39,6 +39,28 @@ func newPathSet() pathSet {
 	return pathSet{names: map[string]bool{}, patterns: map[string][]string{}, dirs: map[string]bool{}}
 }
 
+// addAll adds each pattern for each directory in which make may run. It returns false if the set may now lack a path.
+func (s *pathSet) addAll(workDirs, patterns []string) (complete bool) {
+	complete = true
+	above := dirAndAbove(workDirs[0])
+	addTo := func(bases []string, pattern string) {
+		for _, base := range bases {
+			if matchesAll(pattern) || !s.add(base, pattern) {
+				complete = false
+				return
+			}
+		}
+	}
+	for _, pattern := range patterns {
+		addTo(workDirs, pattern)
+		// An unknown directory, as in $(shell pwd)/out, can also be the Makefile's own or one above it.
+		if first, rest, ok := strings.Cut(pattern, "/"); ok && first != "" && matchesAll(first) {
+			addTo(above, strings.TrimLeft(rest, "/"))
+		}
+	}
+	return complete
+}
+
 // add takes a name or a pattern that is relative to base. It returns false if that does not fit.
 func (s *pathSet) add(base, pattern string) bool {
 	s.bytes += len(base) + len(pattern) + entryCost

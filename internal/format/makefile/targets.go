@@ -2,7 +2,7 @@
 //
 // In doubt, a file counts as a target. A part of a name that only make could compute matches any
 // text. A build file that this package cannot read, such as a Snakefile, may build every file below
-// its directory. Variables that the Makefile sets, other than with ?=, are taken to have those values.
+// its directory. Variables that the Makefile sets, other than as a default, are taken to have those values.
 package makefile
 
 import (
@@ -24,6 +24,9 @@ var errTooLarge = errors.New("the Makefiles are too large")
 
 // defaultNames are the files that make reads without -f.
 var defaultNames = []string{"Makefile", "makefile", "GNUmakefile"}
+
+// makefileSuffixes are those of the files for make -f and include.
+var makefileSuffixes = []string{".mk", ".mak", ".make", ".Makefile"}
 
 // builtIn maps the suffix of a target of make's built-in rules to the suffixes of its possible sources.
 var builtIn = map[string][]string{
@@ -63,7 +66,7 @@ func IsBuildFile(name string) bool { return isMakefile(name) || isOtherBuildFile
 func UsualNames() []string { return slices.Concat(defaultNames, []string{"Snakefile"}) }
 
 func isMakefile(name string) bool {
-	return slices.Contains(defaultNames, name) || path.Ext(name) == ".mk" || strings.HasPrefix(name, "Makefile.")
+	return slices.Contains(defaultNames, name) || slices.Contains(makefileSuffixes, path.Ext(name)) || strings.HasPrefix(name, "Makefile")
 }
 
 func isOtherBuildFile(name string) bool {
@@ -79,7 +82,7 @@ func Read(tree Tree, buildFiles []string) *Targets {
 		dir, name := path.Dir(file), path.Base(file)
 		switch {
 		case slices.Contains(defaultNames, name):
-			t.addMakefile(file, dir)
+			t.addMakefile(file, dir, []string{dir})
 		case isMakefile(name):
 			others = append(others, file)
 		case path.Base(dir) == "workflow": // Snakemake's standard layout, in which it runs one level above
@@ -89,11 +92,20 @@ func Read(tree Tree, buildFiles []string) *Targets {
 		}
 	}
 	for _, file := range others {
-		if !t.opened[file] { // it is for make -f, which can run in any directory
-			t.addMakefile(file, path.Dir(file), path.Join(path.Dir(file), anyText))
+		if dir := path.Dir(file); !t.opened[file] { // it is for make -f, which can run in any directory
+			t.addMakefile(file, path.Dir(dir), append(dirAndAbove(dir), path.Join(dir, anyText)))
 		}
 	}
 	return t
+}
+
+func dirAndAbove(dir string) []string {
+	dirs := []string{dir}
+	for dir != "." && dir != "/" {
+		dir = path.Dir(dir)
+		dirs = append(dirs, dir)
+	}
+	return dirs
 }
 
 func topFirst(a, b string) int {
@@ -106,36 +118,24 @@ func (t *Targets) addUnread(dir string) {
 	t.needsUnknown = true
 }
 
-// addMakefile adds the rules of a Makefile, which make may run in any of workDirs.
-func (t *Targets) addMakefile(file string, workDirs ...string) {
+// addMakefile adds the rules of a Makefile, which make may run in any of workDirs. Those that only make can read may build any file below top.
+func (t *Targets) addMakefile(file, top string, workDirs []string) {
 	dir := path.Dir(file)
 	t.makeDirs[dir] = true
 	text, err := t.readText(file)
 	if err != nil {
-		t.addUnread(dir)
+		t.addUnread(top)
 		return
 	}
 	r := parse(text, func(included string) (string, error) { return t.readText(path.Join(dir, included)) })
-	isVague := false
-	for _, workDir := range workDirs {
-		for _, target := range r.targets {
-			if matchesAll(target) || !t.named.add(workDir, target) {
-				isVague = true
-			}
-		}
+	if !t.named.addAll(workDirs, r.targets) {
+		t.vague[top] = true
 	}
-	if isVague {
-		t.vague[dir] = true
+	if !t.needed.addAll(workDirs, r.prerequisites) {
+		t.needsUnknown = true
 	}
 	t.parsed = append(t.parsed, parsedMakefile{dir, r.parser})
 	t.needsAbsolute = t.needsAbsolute || slices.Contains(r.prerequisites, absolute)
-	for _, workDir := range workDirs {
-		for _, prerequisite := range r.prerequisites {
-			if matchesAll(prerequisite) || !t.needed.add(workDir, prerequisite) {
-				t.needsUnknown = true
-			}
-		}
-	}
 }
 
 func (t *Targets) readText(file string) (string, error) {

@@ -182,6 +182,10 @@ func TestASmallMakefileAllocatesLittle(t *testing.T) {
 		"includes":    "include " + names.String(),
 		"directories": strings.Repeat("d/", 50_000) + "x:",
 		"patterns":    "A=" + strings.Repeat("%a ", 2000) + "\n" + strings.Repeat("$(A) ", 15) + ":",
+		"products":    "A=a\nA=b\n" + strings.Repeat("$(A)", 50_000) + ":",
+		"substituted": "A=" + names.String() + "\n$(A:%=" + strings.Repeat("%", 50_000) + "):",
+		"computed":    strings.Repeat("$(B)x=\n", 10_000) + strings.Repeat("$(A) ", 10_000) + ":",
+		"blocks":      strings.Repeat("ifdef A\nA=1\nelse\n", 10_000) + "$(A):",
 		"nested":      nested.String() + strings.Repeat("x$(A18) ", 15) + ":",
 	} {
 		var before, after runtime.MemStats
@@ -198,6 +202,9 @@ func TestASmallMakefileAllocatesLittle(t *testing.T) {
 func FuzzTargets(f *testing.F) {
 	for _, m := range makefiles {
 		f.Add(m.text)
+	}
+	for _, c := range indirectTargets {
+		f.Add(c.text)
 	}
 	f.Add("A = $(A) $(A) $(A) $(A)\n$(A):")
 	f.Fuzz(func(t *testing.T, text string) {
