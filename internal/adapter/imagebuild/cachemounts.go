@@ -1,6 +1,7 @@
 package imagebuild
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,8 @@ type cacheStep struct {
 	step
 	// name is that of its cached result.
 	name string
+	// result is the ID of the image that the build uses for it. It is empty until the step has one.
+	result string
 	// from is the stage before the step.
 	from *Stage
 	// mayFail is set if its files may already be in the mounts when it runs again: this build has taken
@@ -41,6 +44,15 @@ func (c *cacheMounts) add(t cacheStep) {
 	}
 }
 
+func (c *cacheMounts) lastWriter(m Mount) (t cacheStep, exists bool) {
+	for _, t := range slices.Backward(c.steps) {
+		if t.writesTo(m.cacheKey()) {
+			return t, true
+		}
+	}
+	return cacheStep{}, false
+}
+
 // cacheKey identifies a cache mount's directory within a build.
 func (m Mount) cacheKey() string { return cacheName(m.Cache, m.Content.Key) }
 
@@ -52,22 +64,40 @@ func (t step) writesTo(key string) bool {
 	return slices.ContainsFunc(t.caches(), func(m Mount) bool { return !m.ReadOnly && m.cacheKey() == key })
 }
 
-// runWithCaches runs a step on the runner that has its cache mounts. If that runner has left, it tries once on another.
-func (b *Builder) runWithCaches(ctx context.Context, t cacheStep) (*skerryv1.Image, error) {
+// runWithCaches runs a step on the runner that has its cache mounts, and caches its result. If that runner
+// has left, it tries once on another. cached is set if a concurrent build has run the step instead.
+func (b *Builder) runWithCaches(ctx context.Context, t cacheStep) (image *skerryv1.Image, cached bool, _ error) {
 	runner, err := b.runnerOfCaches(ctx, t)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	image, err := b.runAfterEarlier(ctx, runner, t, b.caches.steps)
+	image, cached, err = b.runOnce(ctx, runner, t)
 	if !hasLeft(err) || ctx.Err() != nil {
-		return image, explainPinned(runner, err)
+		return image, cached, explainPinned(runner, err)
 	}
 	b.releaseCaches(ctx, func(c *heldCache) bool { return c.runner == runner })
-	other, elsewhere := b.chooseRunner(ctx, t.from)
+	other, elsewhere := b.chooseRunner(ctx, t.from, "")
 	if elsewhere != nil {
-		return nil, fmt.Errorf("runner %s has the build's cache mounts, and cannot continue: %w", runner, err)
+		return nil, false, fmt.Errorf("runner %s has the build's cache mounts, and cannot continue: %w", runner, err)
 	}
-	return b.runAfterEarlier(ctx, other, t, b.caches.steps)
+	return b.runOnce(ctx, other, t)
+}
+
+// runOnce is runWithCaches for one runner. Two runs of one step would write the same files of
+// a shared cache mount, so it waits for another build that is running the step, as Docker does.
+func (b *Builder) runOnce(ctx context.Context, runner string, t cacheStep) (image *skerryv1.Image, cached bool, err error) {
+	if !b.NoCache {
+		done, unlock, err := b.lockStep(ctx, runner, t)
+		if err != nil || done != nil {
+			return done, done != nil, err
+		}
+		defer unlock()
+	}
+	if image, err = b.runAfterEarlier(ctx, runner, t, b.caches.steps); err != nil {
+		return nil, false, err
+	}
+	image, err = b.storeResult(ctx, image, t.name)
+	return image, false, err
 }
 
 // hasLeft reports whether a step has failed because its runner takes no more work.
@@ -89,7 +119,8 @@ func explainPinned(runner string, err error) error {
 	return fmt.Errorf("the step must run on runner %s, which has its cache mount, unless the mount gets another id: %w", runner, err)
 }
 
-// runnerOfCaches returns the runner that has one of a step's cache mounts, or else chooses one.
+// runnerOfCaches returns the runner on which the build holds one of a step's cache mounts. Otherwise
+// it chooses one, and prefers those that have the files of the earlier steps.
 func (b *Builder) runnerOfCaches(ctx context.Context, t cacheStep) (runner string, _ error) {
 	b.releaseCaches(ctx, func(c *heldCache) bool { return !b.isHeld(ctx, c) })
 	for _, m := range t.caches() {
@@ -97,13 +128,44 @@ func (b *Builder) runnerOfCaches(ctx context.Context, t cacheStep) (runner strin
 			return c.runner, nil
 		}
 	}
-	return b.chooseRunner(ctx, t.from)
+	preferred, err := b.filledRunners(ctx, t)
+	if err != nil {
+		return "", err
+	}
+	for _, runner := range preferred {
+		if _, err := b.chooseRunner(ctx, t.from, runner); err == nil {
+			return runner, nil
+		}
+	}
+	return b.chooseRunner(ctx, t.from, "")
+}
+
+// filledRunners returns the runners that the build may use, and that have a filled volume for one of a step's cache mounts.
+func (b *Builder) filledRunners(ctx context.Context, t cacheStep) ([]string, error) {
+	var runners []string
+	for _, m := range t.caches() {
+		volumes, err := b.filledVolumes(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		for _, v := range volumes {
+			if !slices.Contains(runners, v.Runner) {
+				runners = append(runners, v.Runner)
+			}
+		}
+	}
+	if len(runners) == 0 {
+		return nil, nil
+	}
+	site, err := b.Site(ctx)
+	return slices.DeleteFunc(runners, func(name string) bool { return !slices.Contains(site.usable, name) }), err
 }
 
 // chooseRunner returns the runner on which the cluster starts a member of a group with the stage's image.
-func (b *Builder) chooseRunner(ctx context.Context, s *Stage) (runner string, err error) {
+// named, unless it is empty, replaces the builder's runner.
+func (b *Builder) chooseRunner(ctx context.Context, s *Stage, named string) (runner string, err error) {
 	spec := &skerryv1.InstanceSpec{Image: s.image.Id, Network: skerryv1.NetworkNone, Group: newGroup()}
-	err = b.inMachine(ctx, spec, func(m machine) error {
+	err = b.inMachineWith(ctx, machineOptions{runner: named}, spec, func(m machine) error {
 		runner = m.runner
 		return nil
 	})
@@ -129,6 +191,7 @@ func (b *Builder) runAfterEarlier(ctx context.Context, runner string, t cacheSte
 	if err != nil {
 		return nil, err
 	}
+	t.result = cmp.Or(t.result, image.Id)
 	return image, b.noteFilled(ctx, t, image)
 }
 
@@ -143,12 +206,43 @@ func (b *Builder) fillAgain(ctx context.Context, runner string, t cacheStep, ear
 			i++
 			continue
 		}
-		if err := b.runAgain(ctx, runner, earlier[i], earlier[:i]); err != nil {
+		if b.caches.holdsAlone(runner, earlier[i]) {
+			err = b.runAgain(ctx, runner, earlier[i], earlier[:i])
+		} else {
+			err = b.holdAlone(ctx, runner, earlier[i])
+		}
+		if err != nil {
 			return err
 		}
-		i = 0 // the steps that it needed may have overwritten the files of one that was already checked
+		i = 0 // a step that was already checked may have lost its files, to another step or with its volume
 	}
 	return nil
+}
+
+// holdAlone gives the build volumes of its own for the cache mounts that a step writes to. It must precede a
+// step that runs again: other builds do not expect that step, and would see its files change while they read them.
+func (b *Builder) holdAlone(ctx context.Context, runner string, t cacheStep) error {
+	for _, m := range t.caches() {
+		m.Exclusive = m.Exclusive || !m.ReadOnly
+		if err := b.holdCache(ctx, runner, t.from, m); err != nil {
+			return fmt.Errorf("mount %s: %w", m.Target, err)
+		}
+	}
+	return nil
+}
+
+// holdsAlone reports whether holdAlone has nothing to do.
+func (c *cacheMounts) holdsAlone(runner string, t cacheStep) bool {
+	for _, m := range t.caches() {
+		held := c.held[m.cacheKey()]
+		if held == nil || held.runner != runner {
+			return false
+		}
+		if !m.ReadOnly && !held.exclusive {
+			return false
+		}
+	}
+	return true
 }
 
 // runAgain runs an earlier step for the files that it writes to its cache mounts.

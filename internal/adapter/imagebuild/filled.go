@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -12,10 +13,10 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// filledName is a further name of a step's image. It records that the step ran with a volume.
-// It has as many digits as a step's own name, so runners treat both alike.
-func filledName(t cacheStep, c *heldCache) string {
-	return fmt.Sprintf("%s%.10x", filledPrefix(c.volume), sha256.Sum256([]byte(t.name)))
+// filledName is a further name of a step's image. It records that the step ran with a volume, and lapses
+// when the step gets another result. It has as many digits as a step's own name, so runners treat both alike.
+func filledName(t cacheStep, volume string) string {
+	return fmt.Sprintf("%s%.10x", filledPrefix(volume), sha256.Sum256([]byte(t.name+" "+t.result)))
 }
 
 // filledPrefix starts each filledName of a volume.
@@ -27,7 +28,7 @@ func (b *Builder) noteFilled(ctx context.Context, t cacheStep, image *skerryv1.I
 	for _, m := range t.caches() {
 		c := b.caches.held[m.cacheKey()]
 		c.filledBy[t.name] = true
-		if _, err := b.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: filledName(t, c), Cache: true}); err != nil {
+		if _, err := b.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: filledName(t, c.volume), Cache: true}); err != nil {
 			return err
 		}
 	}
@@ -40,13 +41,12 @@ func (b *Builder) forgetLater(ctx context.Context, t cacheStep, later []cacheSte
 	for _, m := range t.caches() {
 		c := b.caches.held[m.cacheKey()]
 		for i, l := range later {
-			mayHaveRun := c.filledBy[l.name] || !c.isNew
-			if m.ReadOnly || !l.writesTo(m.cacheKey()) || !mayHaveRun {
+			if m.ReadOnly || !l.writesTo(m.cacheKey()) {
 				continue
 			}
 			later[i].mayFail = l.mayFail || c.filledBy[l.name]
 			delete(c.filledBy, l.name)
-			if err := b.deleteName(ctx, filledName(l, c)); err != nil {
+			if err := b.deleteName(ctx, filledName(l, c.volume)); err != nil {
 				return err
 			}
 		}
@@ -102,14 +102,40 @@ func (b *Builder) lacksFilesOf(ctx context.Context, t, earlier cacheStep) (bool,
 		if !earlier.writesTo(m.cacheKey()) || c.filledBy[earlier.name] {
 			continue
 		}
-		if c.isNew || b.NoCache {
+		if b.NoCache {
 			return true, nil
 		}
-		image, err := b.Find(ctx, filledName(earlier, c))
+		image, err := b.Find(ctx, filledName(earlier, c.volume))
 		if err != nil || image == nil {
 			return err == nil, err
 		}
 		c.filledBy[earlier.name] = true
 	}
 	return false, nil
+}
+
+// filledVolumes returns the volumes for a cache mount with which the last step that writes to it has run.
+// The one in which that step made its result comes first, because the files there match the image's.
+func (b *Builder) filledVolumes(ctx context.Context, m Mount) ([]*skerryv1.NamedVolume, error) {
+	last, exists := b.caches.lastWriter(m)
+	if !exists || b.NoCache {
+		return nil, nil
+	}
+	copies, err := b.copiesOf(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	var filled []*skerryv1.NamedVolume
+	for _, v := range copies {
+		image, err := b.Find(ctx, filledName(last, v.Name))
+		switch {
+		case err != nil:
+			return nil, err
+		case image.GetId() == last.result:
+			filled = slices.Insert(filled, 0, v)
+		case image != nil:
+			filled = append(filled, v)
+		}
+	}
+	return filled, nil
 }

@@ -14,7 +14,6 @@ import (
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/base/pause"
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -24,13 +23,9 @@ var errCacheTaken = errors.New("another build has taken the cache")
 // heldCache is the volume that all steps of a build get for one cache mount.
 type heldCache struct {
 	runner, volume string
-	// instance is stopped, so it takes no capacity. It mounts the volume, so that the runner does not evict that,
-	// other builds do not empty it, and those that need an exclusive one choose another.
-	instance string
-	// stopRenewing ends the renewal of the instance's timeout, which frees the volume if this process is killed.
-	stopRenewing func()
-	// isNew is set if the volume did not exist before.
-	isNew bool
+	// hold mounts the volume, so that the runner does not evict that, other builds do not
+	// empty it, and those that need an exclusive one choose another.
+	hold
 	// exclusive is set once this build has found itself to be the volume's only user.
 	exclusive bool
 	// filledBy has the names of the steps that are known to have run with the volume.
@@ -67,10 +62,44 @@ func (b *Builder) holdCache(ctx context.Context, runner string, s *Stage, m Moun
 	}
 }
 
-// chooseVolume returns the first copy of a cache on the runner that the build may use.
+// volumeName returns the name of a runner's copy of a cache. The copies are numbered from 0.
+func volumeName(m Mount, runner string, number int) string {
+	return instancerecord.CacheVolumePrefix + strings.TrimPrefix(cacheName(m.Cache, m.Content.Key, runner, number), instanceio.CachePrefix)
+}
+
+// searchedCopies is how many copies on each runner copiesOf recognizes. The steps that have filled a later one run again.
+const searchedCopies = 256
+
+// copiesOf returns the volumes of a cache on all runners.
+func (b *Builder) copiesOf(ctx context.Context, m Mount) ([]*skerryv1.NamedVolume, error) {
+	res, err := call(ctx, b, b.volumes().ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{})
+	if err != nil {
+		return nil, err
+	}
+	names := map[string][]string{} // by runner
+	return slices.DeleteFunc(res.Msg.Volumes, func(v *skerryv1.NamedVolume) bool {
+		for i := len(names[v.Runner]); i < searchedCopies; i++ {
+			names[v.Runner] = append(names[v.Runner], volumeName(m, v.Runner, i))
+		}
+		return !slices.Contains(names[v.Runner], v.Name)
+	}), nil
+}
+
+// chooseVolume returns a copy of a cache on the runner that the build may use: one that
+// has the files of the earlier steps, or else the first.
 func (b *Builder) chooseVolume(ctx context.Context, runner string, m Mount) (*heldCache, error) {
+	filled, err := b.filledVolumes(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	filled = slices.DeleteFunc(filled, func(v *skerryv1.NamedVolume) bool { return v.Runner != runner })
 	for i := 0; ; i++ {
-		volume := instancerecord.CacheVolumePrefix + strings.TrimPrefix(cacheName(m.Cache, m.Content.Key, runner, i), instanceio.CachePrefix)
+		var volume string
+		if i < len(filled) {
+			volume = filled[i].Name
+		} else {
+			volume = volumeName(m, runner, i-len(filled))
+		}
 		exists, users, err := b.usersOf(ctx, volume)
 		if err != nil {
 			return nil, err
@@ -79,11 +108,10 @@ func (b *Builder) chooseVolume(ctx context.Context, runner string, m Mount) (*he
 			continue
 		}
 		cleared, err := b.clearCache(ctx, volume, exists)
-		isNew := !exists || cleared
-		if err == nil && isNew {
+		if isNew := !exists || cleared; isNew && err == nil {
 			err = b.forgetFilled(ctx, volume)
 		}
-		return &heldCache{runner: runner, volume: volume, isNew: isNew, filledBy: map[string]bool{}}, err
+		return &heldCache{runner: runner, volume: volume, filledBy: map[string]bool{}}, err
 	}
 }
 
@@ -136,29 +164,21 @@ func (b *Builder) clearCache(ctx context.Context, volume string, exists bool) (r
 	return false, err
 }
 
-// mountStopped sets the cache's instance.
+// mountStopped sets the cache's hold.
 func (b *Builder) mountStopped(ctx context.Context, s *Stage, m Mount, c *heldCache) error {
 	spec := &skerryv1.InstanceSpec{Image: s.image.Id, Network: skerryv1.NetworkNone, TimeoutWhileStopped: true,
 		Mounts: []*skerryv1.InstanceMount{{NamedVolume: c.volume, Path: "/.skerry-" + c.volume}}}
-	stop := func(own machine) error {
+	stop := func(own machine) (err error) {
 		c.instance = own.Instance
 		if err := b.claim(ctx, m, c); err != nil {
 			return err
 		}
-		res, err := call(ctx, b, b.instances().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: own.Instance})
-		if err != nil {
-			return err
-		}
-		var lease time.Duration
-		if accepted := res.Msg.Instance.GetSpec(); accepted.GetTimeoutWhileStopped() {
-			lease = time.Duration(accepted.TimeoutS) * time.Second
-		}
-		c.stopRenewing = b.renew(context.WithoutCancel(ctx), own.Instance, lease) // the hold outlasts this step
-		return nil
+		c.hold, err = b.stopAndHold(ctx, own)
+		return err
 	}
 	o := machineOptions{runner: c.runner, keep: true}
 	err := b.inMachineWith(ctx, o, spec, stop)
-	if p := problem.Of(err); p.GetReason() == problem.Unsupported && p.GetField() == "spec.timeoutWhileStopped" {
+	if lacksTimeoutWhileStopped(err) {
 		spec.TimeoutWhileStopped = false // an older runner keeps it as long as any stopped instance
 		return b.inMachineWith(ctx, o, spec, stop)
 	}
@@ -183,8 +203,7 @@ func (b *Builder) releaseCaches(ctx context.Context, match func(*heldCache) bool
 			continue
 		}
 		delete(b.caches.held, key)
-		c.stopRenewing()
-		if err := b.deleteInstance(ctx, c.instance); err != nil {
+		if err := b.release(ctx, c.hold); err != nil {
 			b.Report(fmt.Sprintf("the stopped instance %s keeps a cache mount until it is deleted: %v", c.instance, err))
 		}
 	}

@@ -48,20 +48,23 @@ type machineOptions struct {
 	runner string
 	// keep leaves the instance to the caller if use succeeds. It is not deleted when it stops.
 	keep bool
+	// lease replaces the builder's, unless it is 0.
+	lease time.Duration
 }
 
 func (b *Builder) inMachineWith(ctx context.Context, o machineOptions, spec *skerryv1.InstanceSpec, use func(machine) error) error {
+	lease := cmp.Or(o.lease, b.Lease)
 	spec.Ephemeral = !o.keep
 	req := &skerryv1.StartInstanceRequest{Runner: cmp.Or(o.runner, b.Runner), WaitMs: new(uint32(0)), Spec: spec, IdempotencyKey: "build." + rand.Text(), FirstUse: true}
-	err := b.tryMachine(ctx, req, use)
+	err := b.tryMachine(ctx, req, lease, use)
 	if failed, ok := errors.AsType[*instanceio.NotStartedError](err); ok && ending.Replaceable(failed.Instance) && failed.Instance.IdempotencyKey == req.IdempotencyKey {
 		req.WaitMs, req.FirstUse = new(uint32(30_000)), false // the coordinator tries other runners while it waits
-		return b.tryMachine(ctx, req, use)
+		return b.tryMachine(ctx, req, lease, use)
 	}
 	return err
 }
 
-func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceRequest, use func(machine) error) (err error) {
+func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceRequest, lease time.Duration, use func(machine) error) (err error) {
 	spec := req.Spec
 	shown, began := "", time.Now()
 	report := func(detail string) {
@@ -70,9 +73,11 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 			b.Report(detail)
 		}
 	}
-	spec.TimeoutS, spec.User, spec.Workdir = cmp.Or(uint32(b.Lease.Seconds()), b.TimeoutS), "0", "/"
-	spec.Labels = map[string]string{"build": "step"}
-	maps.Copy(spec.Labels, b.Labels)
+	spec.TimeoutS, spec.User, spec.Workdir = cmp.Or(uint32(lease.Seconds()), b.TimeoutS), "0", "/"
+	labels := map[string]string{"build": "step"}
+	maps.Copy(labels, b.Labels)
+	maps.Copy(labels, spec.Labels)
+	spec.Labels = labels
 	optional := instanceio.Optional{"dockerDefaults": "Docker's default variables"}
 	warn := func(text string) { b.Report("warning: " + text) }
 	in, err := outlast(ctx, b, func() (*skerryv1.Instance, error) {
@@ -83,7 +88,7 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 	if err != nil {
 		return err
 	}
-	defer b.renew(ctx, in.Id, b.Lease)()
+	defer b.renew(ctx, in.Id, lease)()
 	defer func() {
 		if err == nil && !spec.Ephemeral {
 			return

@@ -28,6 +28,8 @@ type Site struct {
 	// other is the architecture of any runner.
 	other    string
 	hasPools bool
+	// usable has the names of those that are up.
+	usable []string
 }
 
 // Site asks the cluster.
@@ -53,7 +55,11 @@ func (b *Builder) Site(ctx context.Context) (Site, error) {
 		}
 		s.other = cmp.Or(s.other, architecture)
 		named := b.Runner == "" || b.Runner == r.Name || b.Runner == r.Pool || anyPilot && r.Pool != ""
-		if named && !r.StorageOnly && !slices.Contains(s.Native, architecture) {
+		if !named || r.StorageOnly {
+			continue
+		}
+		s.usable = append(s.usable, r.Name)
+		if !slices.Contains(s.Native, architecture) {
 			s.Native = append(s.Native, architecture)
 		}
 	}

@@ -152,38 +152,48 @@ func (s *Stage) apply(ctx context.Context, t step) (err error) {
 	var image *skerryv1.Image
 	if !b.NoCache {
 		defer b.Shared.enter(ctx, name)()
-		image, err = b.Find(ctx, name)
-	}
-	if n := len(image.GetIncompleteOn()); n > 0 && n == len(image.GetRunners()) { // its only whole copy was evicted
-		image = nil
+		image, err = b.findResult(ctx, name)
 	}
 	cached := image != nil
-	if cached && t.inputs != nil {
-		b.Report(Cached)
-	} else if !cached && err == nil {
-		image, err = s.executeAs(ctx, t, name)
+	if !cached && err == nil {
+		image, cached, err = s.executeAs(ctx, t, name)
 	}
 	if err != nil {
 		return err
 	}
+	if cached && t.inputs != nil {
+		b.Report(Cached)
+	}
 	if len(t.caches()) > 0 {
-		b.caches.add(cacheStep{step: t, name: name, from: s.Clone(), mayFail: cached})
+		b.caches.add(cacheStep{step: t, name: name, result: image.Id, from: s.Clone(), mayFail: cached})
 	}
 	s.image, s.missing = image, nil
 	return nil
 }
 
-// executeAs runs a step, and caches its result under a name.
-func (s *Stage) executeAs(ctx context.Context, t step, name string) (image *skerryv1.Image, err error) {
-	if len(t.caches()) > 0 {
-		image, err = s.builder.runWithCaches(ctx, cacheStep{step: t, name: name, from: s})
-	} else {
-		image, err = s.execute(ctx, t)
-	}
-	if err != nil {
+// findResult returns the cached result of a step, or nil.
+func (b *Builder) findResult(ctx context.Context, name string) (*skerryv1.Image, error) {
+	image, err := b.Find(ctx, name)
+	if n := len(image.GetIncompleteOn()); n > 0 && n == len(image.GetRunners()) { // its only whole copy was evicted
 		return nil, err
 	}
-	return s.builder.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: name, Cache: true})
+	return image, err
+}
+
+func (b *Builder) storeResult(ctx context.Context, image *skerryv1.Image, name string) (*skerryv1.Image, error) {
+	return b.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: name, Cache: true})
+}
+
+// executeAs runs a step, and caches its result under a name. cached is set if a concurrent build has done that instead.
+func (s *Stage) executeAs(ctx context.Context, t step, name string) (image *skerryv1.Image, cached bool, err error) {
+	if len(t.caches()) > 0 {
+		return s.builder.runWithCaches(ctx, cacheStep{step: t, name: name, from: s})
+	}
+	if image, err = s.execute(ctx, t); err != nil {
+		return nil, false, err
+	}
+	image, err = s.builder.storeResult(ctx, image, name)
+	return image, false, err
 }
 
 // execute runs a step and returns its snapshot.
