@@ -45,7 +45,7 @@ func TestTransferredFilesAreNewestAndKeepTheirOrder(t *testing.T) {
 func TestATransferDoesNotMakeAnOutdatedOutputCurrent(t *testing.T) {
 	c := newCluster(t)
 	b := c.runner("r1")
-	target := b.workspace(map[string]string{"Makefile": "d/total: data\n", "d/total": "same", "data": "newer"})
+	target := b.workspace(map[string]string{"Makefile": "d/total: data; cp data d/total\n", "d/total": "same", "data": "newer"})
 	source := b.workspace(map[string]string{"d/note": "new", "d/total": "same"})
 	for file, second := range map[string]int64{source.Tree() + "/d/note": 1, source.Tree() + "/d/total": 2, target.Tree() + "/d/total": 2} {
 		if err := os.Chtimes(file, time.Time{}, time.Unix(second, 0)); err != nil {
@@ -71,7 +71,7 @@ func TestATransferredOutputStaysOlderThanANewerSourceOutsideTheCopy(t *testing.T
 	for _, withSource := range []bool{false, true} {
 		c := newCluster(t)
 		b := c.runner("r1")
-		target := b.workspace(map[string]string{"Makefile": "total: data\n", "data": "same"})
+		target := b.workspace(map[string]string{"Makefile": "total: data; cp data total\n", "data": "same"})
 		source := b.workspace(map[string]string{"data": "same", "total": "new"})
 		errs := []error{os.Chtimes(source.Tree()+"/data", time.Time{}, built.Add(-time.Hour)), os.Chtimes(source.Tree()+"/total", time.Time{}, built)}
 		_, err := source.Commit(t.Context(), "execution:2")

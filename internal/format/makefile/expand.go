@@ -11,6 +11,9 @@ const maxDepth = 20
 // alternativeCost is the number of bytes that each alternative of a word counts for in addition.
 const alternativeCost = 16
 
+// noFile is a text that no file's name contains.
+const noFile = "\x00"
+
 // place is where a text is expanded.
 type place struct {
 	depth int
@@ -42,6 +45,14 @@ func cutOutsideReferences(text, chars string) (before, after string, found bool)
 	return text, "", false
 }
 
+// unknown returns the text that stands for what only make could compute.
+func (p *parser) unknown() string {
+	if p.onlyCertain {
+		return noFile
+	}
+	return anyText
+}
+
 // spend reports whether so many more bytes may be expanded.
 func (p *parser) spend(bytes int) bool {
 	p.remaining -= bytes
@@ -62,7 +73,7 @@ func (p *parser) expand(text string, at place) string {
 			out.WriteString(alternative)
 		}
 		if p.remaining < 0 {
-			return out.String() + " " + anyText
+			return out.String() + " " + p.unknown()
 		}
 	}
 	return out.String()
@@ -71,7 +82,7 @@ func (p *parser) expand(text string, at place) string {
 // alternatives returns the texts that a text may expand to.
 func (p *parser) alternatives(text string, at place) []string {
 	if at.depth > maxDepth || !p.spend(len(text)+1) {
-		return []string{anyText}
+		return []string{p.unknown()}
 	}
 	all, whole := []string{""}, text
 	for {
@@ -81,11 +92,11 @@ func (p *parser) alternatives(text string, at place) []string {
 			return all
 		}
 		if !strings.HasPrefix(rest, "(") && !strings.HasPrefix(rest, "{") { // a variable of one letter
-			return []string{anyText}
+			return []string{p.unknown()}
 		}
 		reference, after, closed := cutOutsideReferences(rest[1:], ")}")
 		if !closed {
-			return []string{anyText}
+			return []string{p.unknown()}
 		}
 		if before == "" && strings.HasPrefix(after, "/") && p.variables.isFromEnvironment(reference) {
 			p.usedOutsideDir = true
@@ -107,7 +118,7 @@ func (p *parser) concatenate(left, right []string) (all []string) {
 	for _, l := range left {
 		for _, r := range right {
 			if !p.spend(len(l) + len(r) + alternativeCost) {
-				return []string{anyText}
+				return []string{p.unknown()}
 			}
 			all = append(all, l+r)
 		}
@@ -131,7 +142,7 @@ func (p *parser) reference(text string, at place) []string {
 	case isCall && function == "addsuffix":
 		return p.substitute(rest, "%", "%"+strings.TrimSpace(first), at)
 	case isCall:
-		return []string{anyText}
+		return []string{p.unknown()}
 	case isSubstitution: // as in $(SOURCES:.c=.o)
 		from, to, _ := cutOutsideReferences(substitution, "=")
 		if !strings.Contains(from, "%") {
@@ -144,18 +155,21 @@ func (p *parser) reference(text string, at place) []string {
 
 func (p *parser) variable(name string, at place) (all []string) {
 	if p.expanding[name] || !p.spend(len(p.variables.computed)) {
-		return []string{anyText}
+		return []string{p.unknown()}
 	}
 	p.expanding[name] = true
 	defer delete(p.expanding, name)
 	values := p.variables.possible(name)
+	if p.onlyCertain {
+		values = p.variables.certain(name)
+	}
 	if !at.joined || p.variables.appended[name] {
 		return p.list(p.expand(strings.Join(values, " "), at), at)
 	}
 	for _, value := range values {
 		all = append(all, p.alternatives(value, at)...)
 		if !p.spend(alternativeCost) {
-			return []string{anyText}
+			return []string{p.unknown()}
 		}
 	}
 	return all
@@ -170,7 +184,7 @@ func (p *parser) list(words string, at place) (all []string) {
 	all = []string{""}
 	for word := range strings.FieldsSeq(words) {
 		if !p.spend(4*len(word) + alternativeCost) {
-			return []string{anyText}
+			return []string{p.unknown()}
 		}
 		all = append(all, word, word+" "+word+" "+word)
 	}
@@ -183,14 +197,14 @@ func (p *parser) substitute(list, from, to string, at place) []string {
 	from = p.expand(from, at)
 	prefix, suffix, _ := strings.Cut(from, "%")
 	to = p.expand(to, at)
-	out.WriteString(strings.ReplaceAll(to, "%", anyText))
+	out.WriteString(strings.ReplaceAll(to, "%", p.unknown()))
 	for word := range strings.FieldsSeq(p.expand(list, at)) {
 		stem, hasPrefix := strings.CutPrefix(word, prefix)
 		stem, hasSuffix := strings.CutSuffix(stem, suffix)
 		isKnown := !strings.Contains(word, anyText) && !strings.ContainsAny(from, anyText+" ")
 		switch {
 		case !p.spend(len(from) + len(word)*strings.Count(to, "%") + len(to)):
-			return []string{anyText}
+			return []string{p.unknown()}
 		case hasPrefix && hasSuffix:
 			out.WriteString(" " + strings.ReplaceAll(to, "%", stem))
 		case isKnown:

@@ -27,17 +27,22 @@ type Times interface {
 	Time(file string) time.Time
 }
 
-// NewerPrerequisites takes files with a time each. For those that a rule has as the target of a newer
-// prerequisite, it returns that prerequisite's time. Rules that only make can read have no effect.
+// NewerPrerequisites takes files with a time each. For those that make is certain to rebuild because of a
+// newer prerequisite, it returns that prerequisite's time.
+//
+// A guess would do harm: a source that gets an old time is not rebuilt, and so make ignores its new content.
+// Rules in conditionals, names that only make can compute and targets without a recipe therefore have no effect.
 func (t *Targets) NewerPrerequisites(files map[string]time.Time, times Times) map[string]time.Time {
-	s := ruleSearch{times: times, candidates: maps.Clone(files), found: map[string]time.Time{}, newest: map[string]time.Time{}}
+	s := ruleSearch{tree: t.tree, times: times, candidates: files, found: map[string]time.Time{}, hasRecipe: map[string]bool{}, newest: map[string]time.Time{}}
 	for _, m := range t.parsed {
 		m.parser.remaining = maxExpansion * m.parser.size
+		m.parser.onlyCertain = true
 		for _, r := range m.parser.rules {
 			s.applyRule(m.dir, m.parser, r)
 		}
 	}
 	s.applyBuiltInRules(t.makeDirs)
+	maps.DeleteFunc(s.found, func(file string, _ time.Time) bool { return !s.hasRecipe[file] })
 	return s.found
 }
 
@@ -49,23 +54,26 @@ type parsedMakefile struct {
 
 // ruleSearch compares files with their prerequisites.
 type ruleSearch struct {
+	tree  Tree
 	times Times
-	// candidates has the files for which no newer prerequisite is found yet.
+	// candidates has the files' own times, and found the time of a newer prerequisite.
 	candidates, found map[string]time.Time
+	// hasRecipe has the candidates that make knows how to build.
+	hasRecipe map[string]bool
 	// newest has the latest time of the entries that a name or a pattern stands for.
 	newest map[string]time.Time
 	steps  int
 }
 
+// applyRule takes a rule of the Makefile in the directory base.
 func (s *ruleSearch) applyRule(base string, p *parser, r rule) {
-	targets, prerequisites := r.targets, r.prerequisites
-	if at := indexOutsideReferences(prerequisites, ":"); at >= 0 { // a static pattern rule
-		targets, prerequisites = prerequisites[:at], prerequisites[at+1:]
+	if at := indexOutsideReferences(r.prerequisites, ":"); at >= 0 { // a static pattern rule
+		r.targets, r.prerequisites = r.prerequisites[:at], r.prerequisites[at+1:]
 	}
-	prerequisites, _, _ = strings.Cut(p.expand(prerequisites, place{}), "|") // the times of order-only prerequisites do not count
-	for target := range strings.FieldsSeq(p.expand(targets, place{})) {
-		if !p.phony[target] && !matchesAll(target) && !path.IsAbs(target) && s.spend(base, target) {
-			s.applyTarget(base, path.Join(base, target), prerequisites)
+	r.prerequisites, _, _ = strings.Cut(p.expand(r.prerequisites, place{}), "|") // the times of order-only prerequisites do not count
+	for target := range strings.FieldsSeq(p.expand(r.targets, place{})) {
+		if !p.phony[target] && !path.IsAbs(target) && s.spend(base, target) {
+			s.applyTarget(base, path.Join(base, target), r)
 		}
 	}
 }
@@ -81,63 +89,88 @@ func (s *ruleSearch) applyBuiltInRules(makeDirs map[string]bool) {
 			continue
 		}
 		for _, source := range sources {
-			s.compare(file, s.timeOf(strings.TrimSuffix(file, suffix)+source))
+			if source = strings.TrimSuffix(file, suffix) + source; s.exists(source) {
+				s.hasRecipe[file] = true
+				s.compare(file, s.timeOf(source))
+			}
 		}
 	}
 }
 
-// applyTarget checks the candidates that one name or pattern stands for.
-func (s *ruleSearch) applyTarget(base, target, prerequisites string) {
+// applyTarget checks the candidates that one name or pattern stands for. The rule's prerequisites are expanded.
+func (s *ruleSearch) applyTarget(base, target string, r rule) {
 	prefix, suffix, hasStem := strings.Cut(target, "%")
-	if !hasStem && !strings.Contains(target, anyText) {
-		s.check(target, base, prerequisites, "")
+	if !hasStem {
+		s.check(target, base, r, "")
 		return
 	}
-	parts := strings.Split(target, anyText)
 	for file := range s.candidates {
 		if !s.spend(target) {
 			return
 		}
-		if !hasStem && matches(parts, file) {
-			s.check(file, base, prerequisites, "")
-		}
-		if rest, ok := strings.CutPrefix(file, prefix); ok && hasStem && strings.HasSuffix(rest, suffix) {
-			s.check(file, base, prerequisites, strings.TrimSuffix(rest, suffix))
+		rest, hasPrefix := strings.CutPrefix(file, prefix)
+		stem, hasSuffix := strings.CutSuffix(rest, suffix)
+		if hasPrefix && hasSuffix && s.patternApplies(base, r, stem) {
+			s.check(file, base, r, stem)
 		}
 	}
+}
+
+// patternApplies reports whether the prerequisites exist that a pattern rule derives from a stem. Otherwise make skips the rule.
+func (s *ruleSearch) patternApplies(base string, r rule, stem string) bool {
+	if !s.spend(r.prerequisites) {
+		return false
+	}
+	for word := range strings.FieldsSeq(r.prerequisites) {
+		isMissing := strings.Contains(word, "%") && !s.exists(prerequisitePath(base, word, stem))
+		if isMissing || strings.Contains(word, noFile) {
+			return false
+		}
+	}
+	return true
+}
+
+func prerequisitePath(base, word, stem string) string {
+	word = strings.Replace(word, "%", stem, 1)
+	if path.IsAbs(word) {
+		return word
+	}
+	return path.Join(base, word)
 }
 
 // check compares a file with the expanded prerequisites of one rule.
-func (s *ruleSearch) check(file, base, prerequisites, stem string) {
-	if _, ok := s.candidates[file]; !ok || !s.spend(prerequisites) {
+func (s *ruleSearch) check(file, base string, r rule, stem string) {
+	if _, ok := s.candidates[file]; !ok {
 		return
 	}
-	for word := range strings.FieldsSeq(prerequisites) {
-		if matchesAll(word) || len(word) > maxName {
+	if r.hasRecipe {
+		s.hasRecipe[file] = true
+	}
+	if !s.found[file].IsZero() || !s.spend(r.prerequisites) {
+		return
+	}
+	for word := range strings.FieldsSeq(r.prerequisites) {
+		if strings.Contains(word, noFile) || matchesAll(word) || len(word) > maxName {
 			continue
 		}
-		if !s.spend(base, word, stem) {
-			return
-		}
-		word = strings.Replace(word, "%", stem, 1)
-		if !path.IsAbs(word) {
-			word = path.Join(base, word)
-		}
-		if s.compare(file, s.newestOf(word)) {
+		if !s.spend(base, word, stem) || s.compare(file, s.newestOf(prerequisitePath(base, word, stem))) {
 			return
 		}
 	}
 }
 
-// compare reports whether a prerequisite is newer than a candidate, and then moves that to found.
+// compare reports whether a prerequisite is newer than a candidate, and then notes that in found.
 func (s *ruleSearch) compare(file string, prerequisite time.Time) bool {
-	modified, ok := s.candidates[file]
-	if !ok || !prerequisite.After(modified) {
+	if !prerequisite.After(s.candidates[file]) {
 		return false
 	}
 	s.found[file] = prerequisite
-	delete(s.candidates, file)
 	return true
+}
+
+// exists asks Times too, because that can see outside the tree.
+func (s *ruleSearch) exists(file string) bool {
+	return s.spendLookup(file) && (s.tree.Has(file) || !s.times.Time(file).IsZero())
 }
 
 // newestOf returns the latest time of the entries that match a pattern of the shell.

@@ -22,8 +22,7 @@ type Destination struct {
 	Unconfined bool
 }
 
-// KeepOutdated gives a copied file its original time, if a rule has it as the target of a prerequisite that is newer.
-// If only make knows some of the prerequisites, each file of the project that is no target counts as one.
+// KeepOutdated gives a copied file its original time, if make is then certain to rebuild it from a newer prerequisite.
 func (d Destination) KeepOutdated(copied []filetime.File) {
 	originals, included := map[string]time.Time{}, map[string]bool{}
 	var files []filetime.File
@@ -48,18 +47,7 @@ func (d Destination) KeepOutdated(copied []filetime.File) {
 	dir := Dir{root}
 	targets := dir.TargetsAbove(files)
 	newer := targets.NewerPrerequisites(originals, otherFiles{d, dir})
-	newestSources := map[string]time.Time{}
-	mayBeOutdated := func(f filetime.File) bool {
-		project := topmost(f.Path, targets.makeDirs)
-		if !targets.needsUnknown || project == "" || !targets.Names(f.Path) {
-			return false
-		}
-		if _, searched := newestSources[project]; !searched {
-			newestSources[project] = dir.newestOther(project, func(file string) bool { return d.Includes(file) || targets.Names(file) })
-		}
-		return newestSources[project].After(f.Time)
-	}
-	filetime.Set(d.Dir, slices.DeleteFunc(files, func(f filetime.File) bool { return newer[f.Path].IsZero() && !mayBeOutdated(f) }))
+	filetime.Set(d.Dir, slices.DeleteFunc(files, func(f filetime.File) bool { return newer[f.Path].IsZero() }))
 }
 
 // otherFiles has the Times of a Destination's entries outside the copy.

@@ -55,6 +55,18 @@ func TestACopiedFileKeepsItsTimeOnlyIfMakeThenRebuildsIt(t *testing.T) {
 		{"IN = x.csv\n$(IN:.csv=.png): in\n\ttrue", "x.png"},
 		{"include rules", "out"},
 		{"out: in\n\ttrue", "source"},
+		{"%.txt: %.csv in\n\ttrue", "x.txt"},
+		{"%.txt: %.csv in\n\ttrue", "written.txt"},
+		{"NAME ?= sum\n$(NAME).txt: in\n\ttrue", "sum.txt"},
+		{"NAME ?= sum\n$(NAME).txt: in\n\ttrue", "written.txt"},
+		{"$(patsubst %.csv,%.txt,$(wildcard *.csv)): in\n\ttrue", "written.txt"},
+		{"NAME ?= x\nout: $(NAME).csv\n\ttrue", "out"},
+		{"IN = in\nIN += x.csv\nifdef MORE\nIN += other\nendif\nout: $(IN)\n\ttrue", "out"},
+		{"out: $(shell echo nothing >/dev/null) in\n\ttrue", "out"},
+		{"ifdef REBUILD\nout: in\n\ttrue\nendif", "out"},
+		{"a.h: in\ndefine F\n\ttrue\nendef", "a.h"},
+		{"-include x.d", "vendor.o"},
+		{"x.o: in", "x.o"},
 		{"all:", "x.o"},
 		{"all:", "x"},
 		{"all:", "grammar.c"},
@@ -84,14 +96,14 @@ func TestOnlyAKnownTargetKeepsItsTime(t *testing.T) {
 		others          []filetime.File
 		want            bool
 	}{
-		{"Makefile", "out: in", built, nil, true},
-		{"rules.mk", "out: in", built, nil, true},
-		{"Makefile", "out: in", built, []filetime.File{{Path: "in", Time: long}}, false},
-		{"Makefile", "out: in", time.Unix(7, 0), nil, false},
-		{"Makefile", "$(shell echo out): in", built, nil, false},
-		{"Makefile", "out: $(shell echo in)", built, nil, true},
-		{"Makefile", "out: $(shell echo other)\nin: out", built, nil, false},
-		{"Snakefile", "out: in", built, nil, false},
+		{"Makefile", "out: in; true", built, nil, true},
+		{"rules.mk", "out: in; true", built, nil, true},
+		{"Makefile", "out: in; true", built, []filetime.File{{Path: "in", Time: long}}, false},
+		{"Makefile", "out: in; true", time.Unix(7, 0), nil, false},
+		{"Makefile", "$(shell echo out): in; true", built, nil, false},
+		{"Makefile", "out: $(shell echo in); true", built, nil, false},
+		{"Makefile", "out: $(shell echo other); true\nin: out", built, nil, false},
+		{"Snakefile", "out: in; true", built, nil, false},
 	} {
 		dir := t.TempDir()
 		write(t, filepath.Join(dir, c.buildFile), c.text)
@@ -116,7 +128,7 @@ func TestOnlyAnUnconfinedSearchLooksOutside(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			write(t, dir+"/Makefile", "out: "+prerequisite)
+			write(t, dir+"/Makefile", "out: "+prerequisite+"; true")
 			setTime(t, dir+"/Makefile", long)
 			write(t, dir+"/out", "")
 			Destination{Dir: dir, Unconfined: unconfined}.KeepOutdated([]filetime.File{{Path: "out", Time: built, Changed: true}})

@@ -39,20 +39,27 @@ type parser struct {
 	expanding map[string]bool
 	// targets and prerequisites are not expanded yet.
 	targets, prerequisites []string
-	// rules has those of them that are in the text, in pairs.
+	// rules has those of them that are in the text and outside conditionals, in pairs.
 	rules []rule
+	// onlyCertain makes an expansion leave out the names that are only possible.
+	onlyCertain bool
 	// phony has the unexpanded words that are declared to be no files, and suffixes has those of .SUFFIXES.
 	phony, suffixes map[string]bool
 	// usedOutsideDir is set when a path is expanded whose directory comes from the environment, as in $(HOME)/data.
 	usedOutsideDir bool
 	// inRecipe is set if a line that starts with a tab belongs to a recipe.
 	inRecipe bool
+	// recipeFollows is set if such a line belongs to the last of rules.
+	recipeFollows bool
 	// size is the number of bytes that the files count for, and remaining the number that may still be expanded.
 	size, remaining int
 }
 
 // rule has the two unexpanded lists of one rule.
-type rule struct{ targets, prerequisites string }
+type rule struct {
+	targets, prerequisites string
+	hasRecipe              bool
+}
 
 func newParser(read func(file string) (string, error)) *parser {
 	return &parser{read: read, included: map[string]bool{}, variables: newVariables(), expanding: map[string]bool{},
@@ -104,9 +111,13 @@ func (p *parser) line(line string) {
 		return
 	}
 	if p.inRecipe && strings.HasPrefix(line, "\t") {
+		if p.recipeFollows {
+			p.rules[len(p.rules)-1].hasRecipe = true
+		}
 		p.recipe(line, s)
 		return
 	}
+	p.recipeFollows = false
 	if strings.Contains(line, "$(eval") || strings.Contains(line, "${eval") {
 		p.addUnknownRules()
 	}
@@ -163,9 +174,12 @@ func (p *parser) addRule(s statement) {
 	case ".SUFFIXES":
 		addWords(p.suffixes, s.right)
 	default:
-		prerequisites, _, _ := cutOutsideReferences(s.right, ";")
-		r := rule{strings.TrimSuffix(s.left, "&"), prerequisites}
-		p.rules = append(p.rules, r)
+		prerequisites, _, hasRecipe := cutOutsideReferences(s.right, ";")
+		r := rule{strings.TrimSuffix(s.left, "&"), prerequisites, hasRecipe}
+		if !p.variables.inBlock() {
+			p.rules = append(p.rules, r)
+			p.recipeFollows = true
+		}
 		p.targets = append(p.targets, r.targets)
 		p.prerequisites = append(p.prerequisites, r.prerequisites)
 	}

@@ -9,6 +9,9 @@ import (
 // variables has every value that a Makefile's variables may have, whichever branches make takes.
 type variables struct {
 	values map[string][]string
+	// settled has the parts of each variable's value when make runs without arguments, or noFile if only make knows it.
+	// It lacks the words that a conditional appends.
+	settled map[string][]string
 	// appended has the variables whose values may follow each other.
 	appended map[string]bool
 	// tested has the words of the conditions. ifndef is a way to let the environment set a variable.
@@ -29,7 +32,8 @@ type block struct {
 }
 
 func newVariables() variables {
-	return variables{values: map[string][]string{}, appended: map[string]bool{}, tested: map[string]bool{}, blocks: []block{{set: map[string]bool{}}}}
+	return variables{values: map[string][]string{}, settled: map[string][]string{}, appended: map[string]bool{}, tested: map[string]bool{},
+		blocks: []block{{set: map[string]bool{}}}}
 }
 
 // assign takes the character before the equals sign as operator, or "" if that has no effect on the value.
@@ -38,6 +42,7 @@ func (v *variables) assign(name, operator, value string) {
 		v.computed = append(v.computed, name[strings.LastIndexAny(name, "$)} ")+1:])
 		return
 	}
+	v.settle(name, operator, strings.TrimSpace(value))
 	switch operator {
 	case "+":
 		v.appended[name] = true
@@ -50,6 +55,19 @@ func (v *variables) assign(name, operator, value string) {
 	}
 	v.add(name, value)
 	v.noteSet(name)
+}
+
+func (v *variables) settle(name, operator, value string) {
+	earlier, isSet := v.settled[name]
+	switch {
+	case operator == "+" && v.inBlock(), operator == "?" && isSet:
+	case operator == "+":
+		v.settled[name] = append(earlier, value)
+	case operator == "!", v.inBlock(), isSet, value == anyText:
+		v.settled[name] = []string{noFile}
+	default:
+		v.settled[name] = []string{value}
+	}
 }
 
 func (v *variables) add(name, value string) {
@@ -124,6 +142,17 @@ func (v *variables) possible(name string) []string {
 		return append(values, "")
 	}
 	return values
+}
+
+// certain returns the unexpanded value that a variable has, or noFile.
+func (v *variables) certain(name string) []string {
+	switch {
+	case len(v.settled[name]) > 0:
+		return v.settled[name]
+	case name == "CURDIR":
+		return []string{"."}
+	}
+	return []string{noFile}
 }
 
 // isFromEnvironment reports whether a reference names a variable that neither the Makefile nor make sets.
