@@ -41,8 +41,8 @@ type planner struct {
 	dirs []step
 	// touches has the destination's entries that get a new time although they are not written.
 	touches []step
-	// isPlainCopy is set for an upload that creates a directory with no build file in or above it. Its files get the current time.
-	isPlainCopy bool
+	// hasBuildFiles is set if planTimes has found a build file in or above the destination.
+	hasBuildFiles bool
 	// ways has what is in the way of a copy, by its path.
 	ways map[string]way
 	// overwrites has the paths at which a step removes the destination's own change.

@@ -118,10 +118,8 @@ func (pr *project) close() {
 	}
 }
 
-// isSource reports whether a rule may need an entry, and none may build it.
-func (pr *project) isSource(at string) bool {
-	return pr.mayNeed(at) && !pr.targets.Match(path.Join(pr.synced, at))
-}
+// isSource reports whether a known rule needs an entry, and none may build it.
+func (pr *project) isSource(at string) bool { return pr.targets.IsSource(path.Join(pr.synced, at)) }
 
 // mayUse reports whether a build may look at an entry's time.
 func (pr *project) mayUse(at string) bool {

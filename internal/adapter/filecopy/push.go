@@ -41,7 +41,7 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 			_ = p.record.save(ctx) // finish tries again, and warns
 		}
 		header := u.header(s, to)
-		header.KeepTimes = !p.isPlainCopy
+		header.KeepTimes = true
 		res, err := packer.Upload(ctx, s.API, header, progress)
 		if err == nil {
 			p.report.refused(packer.Skipped, res.Archive, to.path)

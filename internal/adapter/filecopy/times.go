@@ -31,7 +31,7 @@ func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 	}
 	project := p.openProject(ctx, local, there)
 	defer project.close()
-	p.isPlainCopy = p.upload && p.dest.top == nil && project.targets.IsEmpty()
+	p.hasBuildFiles = !project.targets.IsEmpty()
 	t := timing{planner: p, project: project, rewritten: map[string]bool{}}
 	for _, s := range slices.Concat(p.deletions, p.copies) {
 		t.rewritten[path.Dir(s.path)] = true
@@ -142,14 +142,13 @@ func (t *timing) alignShared() {
 	}
 	var finalOutputs, newerAtDest []*step
 	for _, s := range t.shared {
-		isSource := t.project.isSource(s.path)
 		switch {
 		case s.to == nil, s.to.isDir() && !t.rewritten[s.path] && !t.project.mayUse(s.path):
 		case !s.isNewerAtSource():
-			if !isSource {
+			if !t.project.isSource(s.path) {
 				newerAtDest = append(newerAtDest, s)
 			}
-		case s.from.modified.After(time.Now()) && !isSource: // each sync would give it the current time again
+		case s.from.modified.After(time.Now()) && t.project.names(s.path): // each sync would give it the current time again
 		case t.project.names(s.path) && !t.project.mayNeed(s.path):
 			finalOutputs = append(finalOutputs, s)
 		default:

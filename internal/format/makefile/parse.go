@@ -14,6 +14,9 @@ const maxExpansion = 16
 // maxIncludes limits the files that one Makefile includes.
 const maxIncludes = 200
 
+// headers are the usual prerequisites in the .d files that compilers write.
+const headers = "%.h %.hh %.hpp %.cuh"
+
 // opaque are the directives that add rules which are not in the text, or that move targets to other directories.
 var opaque = []string{"load", "vpath", "VPATH", ".RECIPEPREFIX"}
 
@@ -240,7 +243,7 @@ func (p *parser) include(directive, files string) {
 	for file := range strings.FieldsSeq(p.expand(files, place{})) {
 		suffix := path.Ext(strings.TrimRight(file, anyText))
 		if suffix == ".d" { // a compiler's list of headers
-			p.prerequisites = append(p.prerequisites, anyText)
+			p.prerequisites = append(p.prerequisites, headers, anyText)
 		}
 		if suffix == ".d" || p.included[file] {
 			continue

@@ -192,9 +192,21 @@ func (t *Targets) NeedsUnknown() bool { return t.needsUnknown }
 
 // MayNeed is Needs with the prerequisites that only make could compute, and those of its built-in rules.
 func (t *Targets) MayNeed(file string) bool {
+	return t.needsUnknown || t.Needs(file) || t.needsBuiltIn(file)
+}
+
+// IsSource reports whether a known rule needs a file, and none may build it. A file that only a computed prerequisite
+// could stand for is no source, unless it is a Makefile: it may be the output of rules that were not read.
+func (t *Targets) IsSource(file string) bool {
+	isNeeded := t.Needs(file) || t.needsBuiltIn(file) || t.needsUnknown && t.opened[file]
+	return isNeeded && !t.Match(file)
+}
+
+// needsBuiltIn reports whether make's built-in rules can build something from a file.
+func (t *Targets) needsBuiltIn(file string) bool {
 	suffix := path.Ext(file)
 	isBuiltIn := slices.Contains(builtIn[""], suffix) || slices.Contains(builtIn[".c"], suffix)
-	return t.needsUnknown || t.Needs(file) || isBuiltIn && topmost(file, t.makeDirs) != ""
+	return isBuiltIn && topmost(file, t.makeDirs) != ""
 }
 
 // MayNeedBelow reports whether a rule may have a prerequisite below a directory.
