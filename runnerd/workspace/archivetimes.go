@@ -18,11 +18,17 @@ func (im *Import) placeWithTimes(ctx context.Context, overwrite bool) ([]error, 
 		return im.placeKeepingTimes(ctx, overwrite)
 	}
 	head := im.w.headView(ctx)
-	var files []filetime.File
+	// touched has the equal files that are newer at the sender.
+	var files, touched []filetime.File
 	for _, item := range im.items {
 		if item.Entry.Type == cas.TypeFile {
 			have, _ := head.entry(item.Path)
-			files = append(files, filetime.File{Path: item.Path, Time: item.Entry.MTime, Changed: !same(have, item.Entry, overwrite)})
+			file := filetime.File{Path: item.Path, Time: item.Entry.MTime, Changed: !same(have, item.Entry, overwrite)}
+			if !file.Changed && have.MTime.Before(file.Time) {
+				file.Changed = true
+				touched = append(touched, file)
+			}
+			files = append(files, file)
 		}
 	}
 	schedule := filetime.NewSchedule(slices.Concat(files, im.touched))
@@ -36,6 +42,7 @@ func (im *Import) placeWithTimes(ctx context.Context, overwrite bool) ([]error, 
 	schedule.Touch(im.w.Tree(), im.touched)
 	// A file that was refused may be a newer source of the unchanged ones.
 	if refused := slices.ContainsFunc(errs, func(err error) bool { return err != nil }); !refused {
+		schedule.Touch(im.w.Tree(), touched)
 		schedule.Touch(im.w.Tree(), makefile.Renewable(im.w.Tree(), filetime.Overtaken(files), files))
 	}
 	makefile.Destination{Dir: im.w.Tree()}.KeepOutdated(im.placed(files))

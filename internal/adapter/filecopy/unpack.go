@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"skerry.internal/internal/base/filetime"
 	"skerry.internal/internal/format/makefile"
@@ -126,9 +127,15 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		return err
 	})
 	if err == nil && h.Typeflag == tar.TypeReg {
-		u.written = append(u.written, filetime.File{Path: to, Time: h.ModTime, Changed: changed})
+		u.written = append(u.written, filetime.File{Path: to, Time: h.ModTime, Changed: changed || u.isOlder(to, h.ModTime)})
 	}
 	return err
+}
+
+// isOlder reports whether a file that has kept its time was touched at the source.
+func (u *unpacker) isOlder(name string, atSource time.Time) bool {
+	info, err := u.root.Lstat(name)
+	return err == nil && info.ModTime().Before(atSource)
 }
 
 func (u *unpacker) mkdir(name string, mode fs.FileMode) error {

@@ -20,7 +20,7 @@ type File struct {
 	Path string
 	// Time is the one at the source.
 	Time time.Time
-	// Changed is set unless the destination already has the content.
+	// Changed is set if the copy brings new content, or a touch.
 	Changed bool
 }
 
