@@ -18,6 +18,8 @@ import (
 // archiveNames limits the paths of one archive, in bytes.
 const archiveNames = 16 << 20
 
+const timesNotKept = "the workspace's runner is too old to keep the files' times, so an outdated output can look current; run make -B there, and here after a sync back"
+
 // push sends the last deletions with the first archive. Most runs need one call.
 func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) error {
 	deletions, copies, touches, progress := p.deletions, oldestFirst(p.copies), p.touches, s.progress(p.copies)
@@ -51,6 +53,9 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 			return err
 		}
 		p.report.Warnings = append(p.report.Warnings, packer.LinkWarnings(to.path)...)
+		if !res.KeptTimes && p.hasBuildFiles && !slices.Contains(p.report.Warnings, timesNotKept) {
+			p.report.Warnings = append(p.report.Warnings, timesNotKept)
+		}
 		p.nameLateChanges(ctx, to, res.Snapshot.GetParent(), u.copies)
 		if uint64(len(res.Archive.GetSkipped())) == res.Archive.GetSkippedCount() { // otherwise, any entry may have been refused
 			p.recordUpload(u, packer.sent)

@@ -43,6 +43,8 @@ type runner struct {
 	expired bool
 	// parent is the snapshot before an upload. Its files have other content.
 	parent string
+	// dropsTimes makes it ignore keep_times, as release 0.7 does.
+	dropsTimes bool
 }
 
 func (r runner) DownloadFile(_ context.Context, req *connect.Request[skerryv1.DownloadFileRequest], out *connect.ServerStream[skerryv1.DownloadFileResponse]) error {
@@ -275,4 +277,20 @@ func FuzzManifestPaths(f *testing.F) {
 			t.Errorf("accepted %q", file)
 		}
 	})
+}
+
+func TestAnUploadWarnsIfTheRunnerDropsTheTimesOfABuild(t *testing.T) {
+	for name, want := range map[string]bool{"Makefile": true, "notes": false} {
+		dir := t.TempDir()
+		writeFiles(t, dir, "new", name)
+		local, err := OpenLocal(dir, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		report, err := Sync{API: serve(t, runner{dropsTimes: true})}.Push(t.Context(), local, "")
+		local.Close()
+		if err != nil || slices.Contains(report.Warnings, timesNotKept) != want {
+			t.Errorf("%s: report %+v, error %v", name, report, err)
+		}
+	}
 }

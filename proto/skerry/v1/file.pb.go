@@ -1023,7 +1023,9 @@ type UploadFileResponse struct {
 	File     *FileInfo `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
 	Snapshot *Snapshot `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// Set for an archive.
-	Archive       *ArchiveSummary `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`
+	Archive *ArchiveSummary `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`
+	// Set if keep_times was applied. A runner of release 0.7 or earlier ignores that option.
+	KeptTimes     bool `protobuf:"varint,5,opt,name=kept_times,json=keptTimes,proto3" json:"kept_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1084,6 +1086,13 @@ func (x *UploadFileResponse) GetArchive() *ArchiveSummary {
 		return x.Archive
 	}
 	return nil
+}
+
+func (x *UploadFileResponse) GetKeptTimes() bool {
+	if x != nil {
+		return x.KeptTimes
+	}
+	return false
 }
 
 // ArchiveSummary says what an archive upload or download copies and leaves out.
@@ -3034,12 +3043,14 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\bmodified\x18\v \x01(\v2\x1a.google.protobuf.TimestampB\x04\xea\x84\x1c\x00R\bmodified\x12#\n" +
 	"\n" +
 	"keep_times\x18\f \x01(\bB\x04\xea\x84\x1c\x00R\tkeepTimesB\r\n" +
-	"\v_concurrent\"\xc8\x01\n" +
+	"\v_concurrent\"\xe7\x01\n" +
 	"\x12UploadFileResponse\x12#\n" +
 	"\rbytes_written\x18\x01 \x01(\x04R\fbytesWritten\x12'\n" +
 	"\x04file\x18\x02 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12/\n" +
 	"\bsnapshot\x18\x03 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot\x123\n" +
-	"\aarchive\x18\x04 \x01(\v2\x19.skerry.v1.ArchiveSummaryR\aarchive\"\x9c\x01\n" +
+	"\aarchive\x18\x04 \x01(\v2\x19.skerry.v1.ArchiveSummaryR\aarchive\x12\x1d\n" +
+	"\n" +
+	"kept_times\x18\x05 \x01(\bR\tkeptTimes\"\x9c\x01\n" +
 	"\x0eArchiveSummary\x12\x18\n" +
 	"\aentries\x18\x01 \x01(\x04R\aentries\x12\x1d\n" +
 	"\n" +

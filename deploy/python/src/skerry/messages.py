@@ -1801,6 +1801,9 @@ class UploadFileResponse(Message):
     archive: ArchiveSummary = unset(ArchiveSummary)
     """Set for an archive."""
 
+    kept_times: bool = False
+    """Set if keep_times was applied. A runner of release 0.7 or earlier ignores that option."""
+
 
 class ManifestEntry(Message):
     """ManifestEntry has what is needed to compare an entry with another copy of it."""
