@@ -44,7 +44,7 @@ type Import struct {
 	// expected, touched and dated come from the archive's notes; see package uploadnote.
 	expected map[string]string
 	touched  []filetime.File
-	dated    []filetime.File
+	dated    []uploadnote.Note
 	// keepsTimes is set if the entries keep the sender's times. Only then does dated apply.
 	keepsTimes bool
 	// unplaced has the paths at which the workspace keeps its own entry instead of the archive's.

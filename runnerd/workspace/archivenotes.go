@@ -30,7 +30,7 @@ func (im *Import) addNote(h *tar.Header) error {
 	switch {
 	case !writable:
 	case !note.Modified.IsZero():
-		im.dated = append(im.dated, filetime.File{Path: p, Time: note.Modified})
+		im.dated = append(im.dated, uploadnote.Note{Path: p, Modified: note.Modified, Seen: note.Seen})
 	case !note.Touch.IsZero():
 		im.touched = append(im.touched, filetime.File{Path: p, Time: note.Touch})
 	}

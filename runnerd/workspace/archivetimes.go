@@ -56,11 +56,18 @@ func (im *Import) placeKeepingTimes(ctx context.Context, overwrite bool) ([]erro
 			entries = append(entries, filetime.File{Path: item.Path, Time: item.Entry.MTime})
 		}
 	}
+	head := im.w.headView(ctx)
+	for _, note := range im.dated {
+		// A command may have edited the file while the upload waited. An older time would hide that edit.
+		if have, _ := head.entry(note.Path); note.Seen.IsZero() || have.MTime.Equal(note.Seen) {
+			entries = append(entries, filetime.File{Path: note.Path, Time: note.Modified})
+		}
+	}
 	errs, err := im.place(ctx, overwrite)
 	if err != nil {
 		return nil, err
 	}
-	filetime.Set(im.w.Tree(), im.placed(slices.Concat(entries, im.dated)))
+	filetime.Set(im.w.Tree(), im.placed(entries))
 	filetime.NewSchedule(im.touched).Touch(im.w.Tree(), im.placed(im.touched))
 	return errs, nil
 }

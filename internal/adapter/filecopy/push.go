@@ -114,7 +114,11 @@ func (u *upload) packer(local *Local, to *remote, guarded bool) *Packer {
 		addNote(c, note)
 	}
 	for _, c := range u.touches {
-		addNote(c, uploadnote.Note{Modified: c.time})
+		note := uploadnote.Note{Modified: c.time}
+		if c.to != nil && !c.to.isDir() { // the upload itself changes the times of directories
+			note.Seen = c.to.modified
+		}
+		addNote(c, note)
 	}
 	return p
 }

@@ -14,6 +14,7 @@ const (
 	expectKey   = "SKERRY.expect"
 	timeKey     = "SKERRY.time"
 	modifiedKey = "SKERRY.modified"
+	seenKey     = "SKERRY.seen"
 )
 
 // Conflict is the reason for which a runner skips an entry that it does not find as expected.
@@ -29,6 +30,8 @@ type Note struct {
 	Touch time.Time
 	// Modified, if set, is the time that the file or directory has after an upload that keeps times, unless that is in the future.
 	Modified time.Time
+	// Seen, if set, is the time that the sender has found. Modified does not apply if the file has another time by now.
+	Seen time.Time
 }
 
 // Header encodes the note.
@@ -39,6 +42,9 @@ func (n Note) Header() *tar.Header {
 	}
 	if !n.Modified.IsZero() {
 		records[modifiedKey] = strconv.FormatInt(n.Modified.UnixNano(), 10)
+	}
+	if !n.Seen.IsZero() {
+		records[seenKey] = strconv.FormatInt(n.Seen.UnixNano(), 10)
 	}
 	return &tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: records}
 }
@@ -51,6 +57,9 @@ func Parse(h *tar.Header) Note {
 	}
 	if nanoseconds, err := strconv.ParseInt(h.PAXRecords[modifiedKey], 10, 64); err == nil {
 		n.Modified = time.Unix(0, nanoseconds)
+	}
+	if nanoseconds, err := strconv.ParseInt(h.PAXRecords[seenKey], 10, 64); err == nil {
+		n.Seen = time.Unix(0, nanoseconds)
 	}
 	return n
 }
