@@ -81,19 +81,35 @@ func TestACachedStepFillsACacheMountThatAnotherBuildHasReplaced(t *testing.T) {
 		"ran-filler saw 1 filled.\nran-filler.\nran-filler saw 2 filled.\nran-filler.\nran-filler saw 3 filled.\n")
 }
 
+func TestAStepThatRunsAgainDoesNotLeaveAnotherBuildsFilesAsItsOwn(t *testing.T) {
+	t.Parallel()
+	u := userOf(t, devtest.NewApart(t, "", "one", "two"), "one")
+	u.Dockerfile(`FROM busybox:1
+ARG N
+RUN --mount=type=cache,target=/c mkdir /c/clone && touch /c/clone/$N
+ARG READ
+RUN --mount=type=cache,target=/c echo saw $(ls /c/clone) $READ
+`)
+	u.Expect(`build() { skerry image build --runner $1 --build-arg N=$2 --build-arg READ=$3 . >log 2>&1 || echo failed; echo "$(grep -o '^saw.*\|warning' log | xargs)."; }
+		build one a 1; build two b 2; build two a 3; build two c 4; build two b 5; build two a 6`,
+		"saw a 1.\nsaw b 2.\nsaw a 3.\nfailed\n.\nsaw b 5.\nsaw a 6.\n")
+}
+
 // Docker never runs a cached step, so that cannot fail a build.
 func TestACachedStepThatCannotRunAgainFailsNoBuild(t *testing.T) {
 	t.Parallel()
 	u := userOf(t, devtest.NewApart(t, "", "one", "two"), "one")
 	u.Dockerfile(`FROM busybox:1
 ARG N
-RUN --mount=type=cache,target=/c mkdir /c/clone
+RUN --mount=type=cache,target=/c --mount=type=secret,id=key grep -q valid /run/secrets/key && touch /c/$N
 ARG READ
 RUN --mount=type=cache,target=/c echo saw $(ls /c) $READ
 `)
-	u.Expect(`build() { skerry image build --runner $1 --build-arg N=$2 --build-arg READ=$3 . >log 2>&1 || echo failed; echo "$(grep -o '^saw.*\|warning' log | xargs)."; }
-		build one a 1; build two b 2; build two a 3; build two c 4`,
-		"saw clone 1.\nsaw clone 2.\nwarning saw clone 3.\nfailed\n.\n")
+	u.Expect(`build() { skerry image build --runner $1 --build-arg N=$2 --build-arg READ=$3 --secret id=key,src=key . >log 2>&1 || echo failed; echo "$(grep -o '^saw.*\|warning' log | xargs)."; }
+		echo valid >key; build one a 1; build two b 2
+		echo expired >key; build two a 3; build two c 4
+		echo $(skerry volume list --named | grep -c ^build-cache) volumes`,
+		"saw a 1.\nsaw b 2.\nwarning saw b 3.\nfailed\n.\n2 volumes\n")
 }
 
 func TestALockedCacheMountAfterASharedOneExcludesOtherBuilds(t *testing.T) {

@@ -3,7 +3,6 @@ package imagebuild
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -21,6 +20,8 @@ type cacheMounts struct {
 	steps []cacheStep
 	// cleared are the volumes that NoCache has emptied.
 	cleared []string
+	// retried has the names of the steps that have got new volumes because they failed when they ran again.
+	retried []string
 }
 
 // cacheStep is a step with cache mounts, and all that is needed to run it again.
@@ -243,21 +244,4 @@ func (c *cacheMounts) holdsAlone(runner string, t cacheStep) bool {
 		}
 	}
 	return true
-}
-
-// runAgain runs an earlier step for the files that it writes to its cache mounts.
-func (b *Builder) runAgain(ctx context.Context, runner string, t cacheStep, earlier []cacheStep) error {
-	b.Report("running an earlier step again, because the cache mount on runner " + runner + " lacks its files")
-	_, err := b.runAfterEarlier(ctx, runner, t, earlier)
-	exit, exited := errors.AsType[*ExitError](err)
-	if !exited || !t.mayFail {
-		return err
-	}
-	// Docker would not run the step now, so its failure must not end the build. It may fail
-	// just because the files are there after all, as git clone does.
-	b.Report("warning: the cache mount may lack the files of that step: " + exit.Error())
-	for _, m := range t.caches() {
-		b.caches.held[m.cacheKey()].filledBy[t.name] = true
-	}
-	return nil
 }

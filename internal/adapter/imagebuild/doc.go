@@ -15,8 +15,8 @@
 // volume has its runner in its name, so that no cache ties a later build to a runner. The first step that needs
 // the volume holds it for the rest of the build, and later steps with that cache run on its runner. After cached
 // steps, the build prefers the volume that they ran with. If an earlier step has not run with the volume that the
-// build gets, it runs again first, in a volume that no other build holds. Of the concurrent builds that have an
-// equal step with a cache mount, one runs it and the others use its result.
+// build gets, it runs again first, in a volume that no other build holds, and in a new one if it fails there.
+// Of the concurrent builds that have an equal step with a cache mount, one runs it and the others use its result.
 //
 // A RUN step runs again if its command, user, working directory, variables, mount options, bound files or
 // set of secrets has changed. A COPY or ADD step runs again if its flags, its destination, or the names,

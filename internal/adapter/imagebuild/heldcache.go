@@ -28,6 +28,10 @@ type heldCache struct {
 	hold
 	// exclusive is set once this build has found itself to be the volume's only user.
 	exclusive bool
+	// isNew is set if the volume had no files when the build chose it.
+	isNew bool
+	// createdFor has the name of the step that got the volume after it had failed with another.
+	createdFor string
 	// filledBy has the names of the steps that are known to have run with the volume.
 	filledBy map[string]bool
 }
@@ -39,7 +43,7 @@ func (b *Builder) volumes() skerryv1connect.NamedVolumeServiceClient {
 // holdCache gives a cache mount a volume on a runner, unless it has one there that suits it.
 func (b *Builder) holdCache(ctx context.Context, runner string, s *Stage, m Mount) error {
 	old := b.caches.held[m.cacheKey()]
-	if old != nil && old.runner == runner {
+	if old != nil && old.runner == runner && !m.needsNew {
 		if err := b.claim(ctx, m, old); !errors.Is(err, errCacheTaken) {
 			return err
 		}
@@ -107,11 +111,15 @@ func (b *Builder) chooseVolume(ctx context.Context, runner string, m Mount) (*he
 		if m.Exclusive && len(users) > 0 {
 			continue
 		}
+		if m.needsNew && exists {
+			continue
+		}
 		cleared, err := b.clearCache(ctx, volume, exists)
-		if isNew := !exists || cleared; isNew && err == nil {
+		isNew := !exists || cleared
+		if isNew && err == nil {
 			err = b.forgetFilled(ctx, volume)
 		}
-		return &heldCache{runner: runner, volume: volume, filledBy: map[string]bool{}}, err
+		return &heldCache{runner: runner, volume: volume, isNew: isNew, filledBy: map[string]bool{}}, err
 	}
 }
 

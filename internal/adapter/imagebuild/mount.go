@@ -25,6 +25,9 @@ type Mount struct {
 	Cache string
 	// Exclusive keeps concurrent builds out of that directory.
 	Exclusive bool
+
+	// needsNew asks for a directory that no build has used.
+	needsNew bool
 }
 
 // Permissions are those of a secret, or of a mounted directory.
