@@ -112,6 +112,25 @@ RUN --mount=type=cache,target=/c echo saw $(ls /c) $READ
 		"saw a 1.\nsaw b 2.\nwarning saw b 3.\nfailed\n.\n2 volumes\n")
 }
 
+func TestABuildKeepsItsCacheMountsOnOneRunner(t *testing.T) {
+	t.Parallel()
+	for _, flags := range []string{"", "--no-cache"} {
+		t.Run("flags="+flags, func(t *testing.T) {
+			u := userOf(t, devtest.NewApart(t, "", "one", "two"), "one")
+			u.Dockerfile("FROM busybox:1 AS tools\nFROM scratch\nCOPY --from=tools / /\n")
+			u.Shell("skerry image build --runner two -t other:1 .")
+			u.Dockerfile(`FROM other:1 AS keys
+RUN --mount=type=cache,target=/k echo ran-keys; cat /proc/sys/kernel/random/uuid | tee /public >/k/private
+FROM busybox:1
+RUN --mount=type=cache,target=/c echo ran-other
+COPY --from=keys /public /
+RUN --mount=type=cache,target=/c --mount=type=cache,target=/k cmp /public /k/private && echo ran-matching
+`)
+			u.Expect(`skerry image build `+flags+` . >log 2>&1 || cat log; echo "$(grep ^ran- log | xargs)."`, "ran-keys ran-other ran-matching.\n")
+		})
+	}
+}
+
 func TestALockedCacheMountAfterASharedOneExcludesOtherBuilds(t *testing.T) {
 	t.Parallel()
 	u := userOf(t, devtest.NewApart(t, "", "one"), "one")

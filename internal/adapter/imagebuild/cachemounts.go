@@ -129,7 +129,7 @@ func (b *Builder) runnerOfCaches(ctx context.Context, t cacheStep) (runner strin
 			return c.runner, nil
 		}
 	}
-	preferred, err := b.filledRunners(ctx, t)
+	preferred, err := b.filledRunners(ctx, b.caches.mountsNear(t))
 	if err != nil {
 		return "", err
 	}
@@ -141,18 +141,43 @@ func (b *Builder) runnerOfCaches(ctx context.Context, t cacheStep) (runner strin
 	return b.chooseRunner(ctx, t.from, "")
 }
 
-// filledRunners returns the runners that the build may use, and that have a filled volume for one of a step's cache mounts.
-func (b *Builder) filledRunners(ctx context.Context, t cacheStep) ([]string, error) {
+// mountsNear returns the cache mounts whose runners a step prefers: its own, and then those of the earlier steps.
+// A later step may use both, and would have to run a step again if they were on two runners.
+// Stages of another architecture do not count, because their runner would have to emulate this one.
+func (c *cacheMounts) mountsNear(t cacheStep) []Mount {
+	mounts := t.caches()
+	for _, earlier := range c.steps {
+		if earlier.from.Architecture() != t.from.Architecture() {
+			continue
+		}
+		for _, m := range earlier.caches() {
+			if !slices.ContainsFunc(mounts, func(known Mount) bool { return known.cacheKey() == m.cacheKey() }) {
+				mounts = append(mounts, m)
+			}
+		}
+	}
+	return mounts
+}
+
+// filledRunners returns the runners that the build may use, and that have a held or filled volume for one of the cache mounts.
+func (b *Builder) filledRunners(ctx context.Context, mounts []Mount) ([]string, error) {
 	var runners []string
-	for _, m := range t.caches() {
+	add := func(runner string) {
+		if !slices.Contains(runners, runner) {
+			runners = append(runners, runner)
+		}
+	}
+	for _, m := range mounts {
+		if c := b.caches.held[m.cacheKey()]; c != nil {
+			add(c.runner)
+			continue
+		}
 		volumes, err := b.filledVolumes(ctx, m)
 		if err != nil {
 			return nil, err
 		}
 		for _, v := range volumes {
-			if !slices.Contains(runners, v.Runner) {
-				runners = append(runners, v.Runner)
-			}
+			add(v.Runner)
 		}
 	}
 	if len(runners) == 0 {
