@@ -1,6 +1,7 @@
 package builds
 
 import (
+	"strings"
 	"testing"
 
 	"skerry.internal/e2e/internal/coldtest"
@@ -35,6 +36,14 @@ func cloningUser(t *testing.T) devtest.ImageUser {
 func TestConcurrentBuildsRunAnEqualStepWithACacheMountOnce(t *testing.T) {
 	t.Parallel()
 	cloningUser(t).Expect(eightBuilds+`eight; skerry instance list | wc -l`, "1 clones, 8 whole, 8 matching, 0 warnings.\n1\n")
+}
+
+func TestConcurrentBuildsRunAStepWithACacheMountOnceAfterOtherSteps(t *testing.T) {
+	t.Parallel()
+	u := cloningUser(t)
+	u.Dockerfile(strings.Replace(cloneThenRead, "\n", "\nRUN cat /proc/sys/kernel/random/uuid >/tool\nWORKDIR /app\nCOPY Dockerfile .\n", 1))
+	u.Expect(eightBuilds+`before=$(skerry image list | wc -l); eight; skerry instance list | wc -l
+		echo "$(($(skerry image list | wc -l) - before)) images"`, "1 clones, 8 whole, 8 matching, 0 warnings.\n1\n0 images\n")
 }
 
 func TestBuildsUseTheCacheMountThatTheirCachedStepRanWith(t *testing.T) {

@@ -67,6 +67,9 @@ type Builder struct {
 	Labels map[string]string
 	// Shared lets concurrent builds of one agent run an equal step once. It may be nil.
 	Shared *Steps
+	// ExpectsCaches must be set before the steps that precede one with a cache mount. Concurrent builds
+	// then continue from the same result of each step, so that the step with the mount is equal in all.
+	ExpectsCaches bool
 
 	architecture string
 	emulated     []string

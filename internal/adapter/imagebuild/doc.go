@@ -17,6 +17,7 @@
 // steps, the build prefers the volume that they ran with. If an earlier step has not run with the volume that the
 // build gets, it runs again first, in a volume that no other build holds, and in a new one if it fails there.
 // Of the concurrent builds that have an equal step with a cache mount, one runs it and the others use its result.
+// Two runs of a step give different image IDs, so such builds also agree on one result of each other step.
 //
 // A RUN step runs again if its command, user, working directory, variables, mount options, bound files or
 // set of secrets has changed. A COPY or ADD step runs again if its flags, its destination, or the names,

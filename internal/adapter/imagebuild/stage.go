@@ -186,13 +186,18 @@ func (b *Builder) storeResult(ctx context.Context, image *skerryv1.Image, name s
 
 // executeAs runs a step, and caches its result under a name. cached is set if a concurrent build has done that instead.
 func (s *Stage) executeAs(ctx context.Context, t step, name string) (image *skerryv1.Image, cached bool, err error) {
+	b := s.builder
 	if len(t.caches()) > 0 {
-		return s.builder.runWithCaches(ctx, cacheStep{step: t, name: name, from: s})
+		return b.runWithCaches(ctx, cacheStep{step: t, name: name, from: s})
 	}
 	if image, err = s.execute(ctx, t); err != nil {
 		return nil, false, err
 	}
-	image, err = s.builder.storeResult(ctx, image, name)
+	if b.ExpectsCaches && !b.NoCache {
+		image, err = b.storeFirstResult(ctx, image, cacheStep{name: name, from: s})
+	} else {
+		image, err = b.storeResult(ctx, image, name)
+	}
 	return image, false, err
 }
 

@@ -41,6 +41,23 @@ func (b *Builder) lockStep(ctx context.Context, runner string, t cacheStep) (res
 	return nil, unlock, nil
 }
 
+// storeFirstResult caches a step's image, unless a concurrent build has cached its own. It returns the one that is cached.
+// The builds have run the step without the lock, so that none waits for the failures of the others.
+func (b *Builder) storeFirstResult(ctx context.Context, image *skerryv1.Image, t cacheStep) (*skerryv1.Image, error) {
+	// The name keeps it out of the list of images.
+	if _, err := b.storeResult(ctx, image, cacheName(image.Id)); err != nil {
+		return nil, err
+	}
+	first, unlock, err := b.lockStep(ctx, "", t)
+	if first != nil {
+		return first, nil
+	}
+	if err == nil { // a bid that fails, for example at a quota, must not lose the finished step
+		defer unlock()
+	}
+	return b.storeResult(ctx, image, t.name)
+}
+
 func (l *stepLock) await(ctx context.Context) (*skerryv1.Image, error) {
 	b := l.builder
 	report := sync.OnceFunc(func() { b.Report("waiting for another build that runs the same step") })

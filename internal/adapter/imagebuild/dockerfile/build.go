@@ -54,7 +54,7 @@ func (f *File) Build(ctx context.Context, builder *imagebuild.Builder, o Options
 		}
 	}
 	for _, s := range f.stages {
-		b.declared = append(b.declared, argNames(s.Commands)...)
+		b.expect(s.Commands)
 	}
 	var err error
 	if b.architecture, err = platform.Parse("platform", o.Platform); err != nil {
@@ -70,6 +70,14 @@ func (f *File) Build(ctx context.Context, builder *imagebuild.Builder, o Options
 		return nil, err
 	}
 	return s.Stage, nil
+}
+
+// expect notes what the build must know of some instructions before it runs the first.
+func (b *build) expect(commands []instructions.Command) {
+	b.declared = append(b.declared, argNames(commands)...)
+	if slices.ContainsFunc(commands, hasCacheMount) {
+		b.builder.ExpectsCaches = true
+	}
 }
 
 // lastNamed returns the index of the last stage with a name, or -1.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
@@ -29,6 +30,13 @@ func sourcesOf(command instructions.Command) (names []string) {
 		}
 	}
 	return names
+}
+
+// hasCacheMount reports whether an instruction seems to have one. It reads the text, because
+// the parser knows a mount's type only after the instruction's variables are expanded.
+func hasCacheMount(command instructions.Command) bool {
+	c, ok := command.(*instructions.RunCommand)
+	return ok && len(instructions.GetMounts(c)) > 0 && strings.Contains(strings.ToLower(c.String()), "type=cache")
 }
 
 func (s *stage) run(ctx context.Context, c *instructions.RunCommand) error {

@@ -17,7 +17,7 @@ func (s *stage) runTriggers(ctx context.Context, from position) error {
 		return err
 	}
 	s.Config.OnBuild = nil
-	s.build.declared = append(s.build.declared, argNames(commands)...)
+	s.build.expect(commands)
 	for _, c := range commands {
 		text := fmt.Sprint(c)
 		s.build.announce(from, "ONBUILD "+text)
