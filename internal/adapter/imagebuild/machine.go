@@ -81,7 +81,7 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 	optional := instanceio.Optional{"dockerDefaults": "Docker's default variables"}
 	warn := func(text string) { b.Report("warning: " + text) }
 	in, err := outlast(ctx, b, func() (*skerryv1.Instance, error) {
-		in, err := optional.Create(ctx, b.instances(), req, report, warn)
+		in, err := optional.Create(ctx, finishedStarts{b.instances()}, req, report, warn)
 		req.FirstUse = req.FirstUse && instanceio.StartedNothing(err)
 		return in, err
 	})
@@ -103,6 +103,29 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 	}
 	b.noteEmulation(running)
 	return use(machine{b.filesOf(in.Id), cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone), b.Report, in.Runner})
+}
+
+// startGrace is how long a cancelled build waits for the response to a start.
+const startGrace = 5 * time.Second
+
+// finishedStarts lets a start that was sent finish after its context has ended. The
+// runner may have made the instance, and the build needs the response to delete it.
+type finishedStarts struct {
+	skerryv1connect.InstanceServiceClient
+}
+
+func (f finishedStarts) StartInstance(ctx context.Context, req *connect.Request[skerryv1.StartInstanceRequest]) (*connect.Response[skerryv1.StartInstanceResponse], error) {
+	if ctx.Err() != nil {
+		return f.InstanceServiceClient.StartInstance(ctx, req) // it fails as any cancelled call does
+	}
+	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() {
+		pause.For(lasting, startGrace)
+		cancel()
+	})
+	defer stop()
+	return f.InstanceServiceClient.StartInstance(lasting, req)
 }
 
 // deleteInstance also works after ctx has ended, but then makes only one attempt.
