@@ -74,6 +74,8 @@ type Builder struct {
 	architecture string
 	emulated     []string
 	caches       cacheMounts
+	// cleanupFailed is set if an outage has outlasted the last deletion of an instance.
+	cleanupFailed bool
 }
 
 func (b *Builder) images() skerryv1connect.ImageServiceClient {

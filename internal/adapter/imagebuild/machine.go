@@ -132,11 +132,15 @@ func (f finishedStarts) StartInstance(ctx context.Context, req *connect.Request[
 func (b *Builder) deleteInstance(ctx context.Context, id string) error {
 	retrying, stopRetrying := context.WithTimeout(ctx, cleanupTime)
 	defer stopRetrying()
+	if b.cleanupFailed { // a step can have five instances on a dead runner, and must not wait for each
+		stopRetrying()
+	}
 	_, err := outlast(retrying, b, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
 		defer cancel()
 		return b.instances().DeleteInstance(ctx, connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id}))
 	})
+	b.cleanupFailed = err != nil && instanceio.IsOutage(err)
 	if connect.CodeOf(err) == connect.CodeNotFound {
 		return nil
 	}

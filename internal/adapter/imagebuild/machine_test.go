@@ -2,11 +2,15 @@ package imagebuild
 
 import (
 	"context"
+	"net/http"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -52,4 +56,32 @@ func TestABuildThatIsCancelledDuringAStartDeletesTheInstance(t *testing.T) {
 	if len(runner.deleted) != 1 {
 		t.Error("the instance was not deleted")
 	}
+}
+
+// deadRunnerAPI refuses each call as the coordinator does for a runner that is not connected.
+type deadRunnerAPI struct{ API }
+
+func (a deadRunnerAPI) Connection() (connect.HTTPClient, string, connect.ClientOption) {
+	return a, "http://coordinator", connect.WithClientOptions()
+}
+
+func (deadRunnerAPI) Do(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	refused := problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "", "the runner is not connected")
+	err := connect.NewErrorWriter().Write(w, r, problem.Connect(refused))
+	return w.Result(), err
+}
+
+func TestABuildWaitsOnceForTheInstancesOfADeadRunner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, began := &Builder{API: deadRunnerAPI{}, Patient: true}, time.Now()
+		for range 5 {
+			if err := b.deleteInstance(t.Context(), "in_1"); problem.Of(err).GetReason() != problem.RunnerUnreachable {
+				t.Fatalf("want an unreachable runner: %v", err)
+			}
+		}
+		if waited := time.Since(began); waited != cleanupTime {
+			t.Errorf("it waited %v, want %v", waited, cleanupTime)
+		}
+	})
 }
