@@ -302,6 +302,40 @@ func TestAWaitingStartLearnsThatItsRunnerDrains(t *testing.T) {
 	})
 }
 
+func TestAGroupThatExceedsAQuotaPassesTheGroupsThatWaitForIt(t *testing.T) {
+	for _, name := range []string{"listener", "polling"} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, func(t *testing.T) {
+				s := startSite(t, 1)
+				s.add(newHost("one", 10))
+				ann, usage := s.asker("ann"), rpc.NewUsageServiceClient(bearer{s.fleet, s.admin}, fleetURL)
+				call(t, usage.SetQuota, &skerryv1.SetQuotaRequest{Quota: &skerryv1.Quota{Agent: "ann", Instances: new(uint32(4))}})
+				client := ann.listener
+				if name == "polling" {
+					client = ann.polling(0, 150*time.Millisecond)
+				}
+				for _, group := range []string{"a", "b", "b", "c", "c"} { // the last exceeds the quota
+					ann.start(memberOf(group, ""))
+				}
+				for _, group := range []string{"a", "b", "c"} {
+					req := namedStart(group)
+					req.Spec.Group = group
+					go client(t.Context(), req)
+					time.Sleep(2 * time.Second)
+				}
+				time.Sleep(time.Minute)
+				var started []string
+				for _, in := range ann.list(&skerryv1.ListInstancesRequest{}).GetInstances() {
+					if in.GetIdempotencyKey() != "" {
+						started = append(started, in.GetSpec().GetGroup())
+					}
+				}
+				wantOrder(t, started, []string{"c"})
+			})
+		})
+	}
+}
+
 func TestAwaitTurnsChecksItsRequest(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		api := startFleet(t, 1).asker("ann").queue.API

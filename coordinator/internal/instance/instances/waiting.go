@@ -90,7 +90,7 @@ func noteResults(q *search, try func(runner string) error) func(runner string) e
 			behind = err
 		case turns.IsFull(err) && connect.IsWireError(err):
 			q.turn.Refused(runner, err)
-		case declined(err):
+		case declined(err), turns.IsFull(err): // a quota refuses it, so the group that may exceed that must pass
 			q.turn.Declined(runner)
 		}
 		return err
