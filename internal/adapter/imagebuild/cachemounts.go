@@ -3,6 +3,7 @@ package imagebuild
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -22,6 +23,8 @@ type cacheMounts struct {
 	cleared []string
 	// retried has the names of the steps that have got new volumes because they failed when they ran again.
 	retried []string
+	// mayMove is set while a step can still give up its runner for another.
+	mayMove bool
 }
 
 // cacheStep is a step with cache mounts, and all that is needed to run it again.
@@ -66,22 +69,38 @@ func (t step) writesTo(key string) bool {
 }
 
 // runWithCaches runs a step on the runner that has its cache mounts, and caches its result. If that runner
-// has left, it tries once on another. cached is set if a concurrent build has run the step instead.
+// has left or has no room, it lets the cluster choose once more. cached is set if a concurrent build has run the step instead.
 func (b *Builder) runWithCaches(ctx context.Context, t cacheStep) (image *skerryv1.Image, cached bool, _ error) {
-	runner, err := b.runnerOfCaches(ctx, t)
-	if err != nil {
-		return nil, false, err
+	runner, image, cached, err := b.runOnPreferred(ctx, t)
+	if runner == "" || ctx.Err() != nil {
+		return image, cached, err
 	}
-	image, cached, err = b.runOnce(ctx, runner, t)
-	if !hasLeft(err) || ctx.Err() != nil {
+	if errors.Is(err, errNoRoom) { // the holds stay, because the cluster may choose the same runner
+		if runner, err = b.chooseRunner(ctx, t.from); err != nil {
+			return nil, false, err
+		}
+		return b.runOnce(ctx, runner, t)
+	}
+	if !hasLeft(err) {
 		return image, cached, explainPinned(runner, err)
 	}
 	b.releaseCaches(ctx, func(c *heldCache) bool { return c.runner == runner })
-	other, elsewhere := b.chooseRunner(ctx, t.from, "")
+	other, elsewhere := b.chooseRunner(ctx, t.from)
 	if elsewhere != nil {
 		return nil, false, fmt.Errorf("runner %s has the build's cache mounts, and cannot continue: %w", runner, err)
 	}
 	return b.runOnce(ctx, other, t)
+}
+
+// runOnPreferred is the first attempt of runWithCaches. runner is empty if it has found none.
+func (b *Builder) runOnPreferred(ctx context.Context, t cacheStep) (runner string, image *skerryv1.Image, cached bool, err error) {
+	b.caches.mayMove = true
+	defer func() { b.caches.mayMove = false }()
+	if runner, err = b.runnerOfCaches(ctx, t); err != nil {
+		return "", nil, false, err
+	}
+	image, cached, err = b.runOnce(ctx, runner, t)
+	return runner, image, cached, err
 }
 
 // runOnce is runWithCaches for one runner. Two runs of one step would write the same files of
@@ -134,11 +153,18 @@ func (b *Builder) runnerOfCaches(ctx context.Context, t cacheStep) (runner strin
 		return "", err
 	}
 	for _, runner := range preferred {
-		if _, err := b.chooseRunner(ctx, t.from, runner); err == nil {
-			return runner, nil
+		m, err := b.probe(ctx, t.from, runner)
+		if err != nil {
+			continue
 		}
+		if m.endsEarly {
+			if other, err := b.probe(ctx, t.from, ""); err == nil && !other.endsEarly {
+				return other.runner, nil
+			}
+		}
+		return runner, nil
 	}
-	return b.chooseRunner(ctx, t.from, "")
+	return b.chooseRunner(ctx, t.from)
 }
 
 // mountsNear returns the cache mounts whose runners a step prefers: its own, and then those of the earlier steps.
@@ -187,15 +213,21 @@ func (b *Builder) filledRunners(ctx context.Context, mounts []Mount) ([]string, 
 	return slices.DeleteFunc(runners, func(name string) bool { return !slices.Contains(site.usable, name) }), err
 }
 
-// chooseRunner returns the runner on which the cluster starts a member of a group with the stage's image.
+// chooseRunner leaves the choice to the cluster.
+func (b *Builder) chooseRunner(ctx context.Context, s *Stage) (runner string, _ error) {
+	m, err := b.probe(ctx, s, "")
+	return m.runner, err
+}
+
+// probe starts a member of a group with the stage's image, and returns it after deleting it.
 // named, unless it is empty, replaces the builder's runner.
-func (b *Builder) chooseRunner(ctx context.Context, s *Stage, named string) (runner string, err error) {
+func (b *Builder) probe(ctx context.Context, s *Stage, named string) (deleted machine, err error) {
 	spec := &skerryv1.InstanceSpec{Image: s.image.Id, Network: skerryv1.NetworkNone, Group: newGroup()}
 	err = b.inMachineWith(ctx, machineOptions{runner: named}, spec, func(m machine) error {
-		runner = m.runner
+		deleted = m
 		return nil
 	})
-	return runner, err
+	return deleted, err
 }
 
 // runAfterEarlier runs a step on a runner. It first runs those of the earlier steps again whose files

@@ -24,6 +24,12 @@ import (
 // cleanupTime limits the calls that must be made even after a build was cancelled.
 const cleanupTime = 30 * time.Second
 
+// roomPatience is how long a step waits for capacity on one runner, if it may move to another.
+const roomPatience = 10 * time.Second
+
+// errNoRoom means that a runner stays full, or is a pilot that ends before an instance's timeout.
+var errNoRoom = errors.New("the runner lacks the capacity or the time for the step")
+
 // machine is the instance of one step, whose files root reads and writes.
 type machine struct {
 	instanceio.Files
@@ -31,6 +37,8 @@ type machine struct {
 	network string
 	report  func(string)
 	runner  string
+	// endsEarly is set if the runner is a pilot that ends before the instance's timeout.
+	endsEarly bool
 }
 
 func (b *Builder) instances() skerryv1connect.InstanceServiceClient {
@@ -80,11 +88,23 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 	spec.Labels = labels
 	optional := instanceio.Optional{"dockerDefaults": "Docker's default variables"}
 	warn := func(text string) { b.Report("warning: " + text) }
-	in, err := outlast(ctx, b, func() (*skerryv1.Instance, error) {
-		in, err := optional.Create(ctx, finishedStarts{b.instances()}, req, report, warn)
+	mayMove := b.caches.mayMove && req.Runner != b.Runner
+	starting, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	refused := func(detail string) {
+		report(detail)
+		if mayMove && time.Since(began) > roomPatience {
+			giveUp()
+		}
+	}
+	in, err := outlast(starting, b, func() (*skerryv1.Instance, error) {
+		in, err := optional.Create(starting, finishedStarts{b.instances()}, req, refused, warn)
 		req.FirstUse = req.FirstUse && instanceio.StartedNothing(err)
 		return in, err
 	})
+	if mayMove && instanceio.LacksCapacity(err) {
+		return errNoRoom
+	}
 	if err != nil {
 		return err
 	}
@@ -101,8 +121,12 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 	if err != nil {
 		return err
 	}
+	endsEarly := running.PilotEnds != nil
+	if mayMove && endsEarly && spec.TimeoutS > 0 { // the cluster checks this only if it chooses the pilot
+		return errNoRoom
+	}
 	b.noteEmulation(running)
-	return use(machine{b.filesOf(in.Id), cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone), b.Report, in.Runner})
+	return use(machine{b.filesOf(in.Id), cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone), b.Report, in.Runner, endsEarly})
 }
 
 // startGrace is how long a cancelled build waits for the response to a start.
