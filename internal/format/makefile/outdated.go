@@ -3,12 +3,16 @@ package makefile
 import (
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"skerry.internal/internal/base/filetime"
 )
+
+// maxOutputSearch limits the entries of a project that one KeepOutdated looks at. A download calls that for each of its arguments.
+const maxOutputSearch = 10_000
 
 // earliest separates real times from the zeros and small numbers that archives have in their place.
 var earliest = time.Date(1971, time.January, 1, 0, 0, 0, 0, time.UTC)
@@ -23,6 +27,8 @@ type Destination struct {
 }
 
 // KeepOutdated gives a copied file its original time, if make is then certain to rebuild it from a newer prerequisite.
+// A file that a rule may need gets that time only if it is still newer than the destination's outputs.
+// They then see its content even if make does not rewrite the file.
 func (d Destination) KeepOutdated(copied []filetime.File) {
 	originals, included := map[string]time.Time{}, map[string]bool{}
 	var files []filetime.File
@@ -46,8 +52,19 @@ func (d Destination) KeepOutdated(copied []filetime.File) {
 	defer func() { _ = root.Close() }()
 	dir := Dir{root}
 	targets := dir.TargetsAbove(files)
-	newer := targets.NewerPrerequisites(originals, otherFiles{d, dir})
-	filetime.Set(d.Dir, slices.DeleteFunc(files, func(f filetime.File) bool { return newer[f.Path].IsZero() }))
+	others := otherFiles{d, dir}
+	newer := targets.NewerPrerequisites(originals, others)
+	newestOutputs := map[string]time.Time{}
+	staysNewest := func(f filetime.File) bool {
+		project := topmost(f.Path, targets.makeDirs)
+		if _, searched := newestOutputs[project]; !searched {
+			newestOutputs[project] = others.newestOutput(project, targets)
+		}
+		return f.Time.After(newestOutputs[project])
+	}
+	files = slices.DeleteFunc(files, func(f filetime.File) bool { return newer[f.Path].IsZero() })
+	files = slices.DeleteFunc(files, func(f filetime.File) bool { return targets.MayNeed(f.Path) && !staysNewest(f) })
+	filetime.Set(d.Dir, files)
 }
 
 // otherFiles has the Times of a Destination's entries outside the copy.
@@ -79,6 +96,35 @@ func (o otherFiles) Time(file string) time.Time {
 		return time.Time{}
 	}
 	return info.ModTime()
+}
+
+// newestOutput returns the latest time of the entries below top that a rule may build. If top is too large, it returns the current time.
+func (o otherFiles) newestOutput(top string, targets *Targets) (newest time.Time) {
+	searched := 0
+	for dirs := []string{top}; len(dirs) > 0; dirs = dirs[1:] {
+		for _, name := range o.confined.Names(dirs[0]) {
+			file := path.Join(dirs[0], name)
+			searched++
+			if searched > maxOutputSearch {
+				return time.Now()
+			}
+			info, err := o.confined.Root.Lstat(file)
+			if err != nil {
+				continue
+			}
+			if info.IsDir() && name != ".git" && targets.MayBuildBelow(file) {
+				dirs = append(dirs, file)
+			}
+			mayBeBuiltFile := !info.IsDir() && targets.Match(file)
+			if !mayBeBuiltFile && !targets.Names(file) {
+				continue
+			}
+			if modified := o.Time(file); modified.After(newest) {
+				newest = modified
+			}
+		}
+	}
+	return newest
 }
 
 // stat follows symlinks, as make does.

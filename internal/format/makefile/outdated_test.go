@@ -116,6 +116,29 @@ func TestOnlyAKnownTargetKeepsItsTime(t *testing.T) {
 	}
 }
 
+// make may leave the copied file alone, and only its time then tells make that the output is outdated.
+func TestACopiedFileStaysNewerThanAnOutputThatNeedsIt(t *testing.T) {
+	for _, c := range []struct{ rules, output string }{
+		{"out: x.csv; false\nx.csv: in; test -e $@", "out"},
+		{"out: $(shell echo x.csv); false\nx.csv: in; test -e $@", "out"},
+		{"out: x.csv; false\n%.csv: in missing; true", "out"},
+		{"out: x.csv; false\n%.csv: in; true\nx.csv: ;", "out"},
+		{"res/%.png: %.csv; false\nx.csv: in; test -e $@", "res/x.png"},
+		{"$(shell echo res/out): x.csv; false\nx.csv: in; test -e $@", "res/out"},
+	} {
+		dir := t.TempDir()
+		write(t, dir+"/p/Makefile", c.rules+"\n")
+		for _, file := range []string{"in", c.output} {
+			write(t, dir+"/p/"+file, "")
+			setTime(t, dir+"/p/"+file, edited)
+		}
+		copyOutput(t, dir, "p/x.csv", built)
+		if exec.Command("make", "-C", dir+"/p", c.output).Run() == nil {
+			t.Errorf("%q: make does not run the recipe of %s", c.rules, c.output)
+		}
+	}
+}
+
 func TestOnlyAnUnconfinedSearchLooksOutside(t *testing.T) {
 	top := t.TempDir()
 	write(t, top+"/data/in", "")
