@@ -67,13 +67,18 @@ type ruleSearch struct {
 
 // applyRule takes a rule of the Makefile in the directory base.
 func (s *ruleSearch) applyRule(base string, p *parser, r rule) {
-	if at := indexOutsideReferences(r.prerequisites, ":"); at >= 0 { // a static pattern rule
-		r.targets, r.prerequisites = r.prerequisites[:at], r.prerequisites[at+1:]
+	covers := func(string) bool { return r.hasRecipe } // make ignores a pattern rule without a recipe
+	if pattern, prerequisites, isStatic := cutOutsideReferences(r.prerequisites, ":"); isStatic {
+		listed := newPathSet()
+		listed.addAll([]string{base}, strings.Fields(p.expand(r.targets, place{})))
+		covers = func(file string) bool { return s.spendMatch(&listed, file) && listed.has(file) }
+		r.targets = pattern
+		r.prerequisites = prerequisites
 	}
 	r.prerequisites, _, _ = strings.Cut(p.expand(r.prerequisites, place{}), "|") // the times of order-only prerequisites do not count
 	for target := range strings.FieldsSeq(p.expand(r.targets, place{})) {
 		if !p.phony[target] && !path.IsAbs(target) && s.spend(base, target) {
-			s.applyTarget(base, path.Join(base, target), r)
+			s.applyTarget(base, path.Join(base, target), r, covers)
 		}
 	}
 }
@@ -98,7 +103,8 @@ func (s *ruleSearch) applyBuiltInRules(makeDirs map[string]bool) {
 }
 
 // applyTarget checks the candidates that one name or pattern stands for. The rule's prerequisites are expanded.
-func (s *ruleSearch) applyTarget(base, target string, r rule) {
+// A pattern stands only for the files that the rule covers.
+func (s *ruleSearch) applyTarget(base, target string, r rule, covers func(file string) bool) {
 	prefix, suffix, hasStem := strings.Cut(target, "%")
 	if !hasStem {
 		s.check(target, base, r, "")
@@ -110,7 +116,7 @@ func (s *ruleSearch) applyTarget(base, target string, r rule) {
 		}
 		rest, hasPrefix := strings.CutPrefix(file, prefix)
 		stem, hasSuffix := strings.CutSuffix(rest, suffix)
-		if hasPrefix && hasSuffix && s.patternApplies(base, r, stem) {
+		if hasPrefix && hasSuffix && covers(file) && s.patternApplies(base, r, stem) {
 			s.check(file, base, r, stem)
 		}
 	}
@@ -230,6 +236,11 @@ func (s *ruleSearch) spend(texts ...string) bool {
 		s.steps += len(text) / stepBytes
 	}
 	return s.steps <= maxSteps
+}
+
+func (s *ruleSearch) spendMatch(set *pathSet, file string) bool {
+	s.steps += len(set.patterns)
+	return s.spend(file)
 }
 
 func (s *ruleSearch) spendLookup(file string) bool {
