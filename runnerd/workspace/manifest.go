@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/api/uploadnote"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -90,7 +91,8 @@ func (m *manifest) describe(ctx context.Context, p string, e cas.Entry) *skerryv
 	if x.Sensitive = m.view.floor().CheckRead("", p) != nil; x.Sensitive {
 		return x
 	}
-	x.Mode, x.ModifiedNs = e.Mode, e.MTime.UnixNano()
+	x.Mode = e.Mode
+	x.ModifiedNs = uploadnote.Nanoseconds(e.MTime)
 	switch e.Type {
 	case cas.TypeFile:
 		x.Size = uint64(e.Size)

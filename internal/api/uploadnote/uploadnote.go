@@ -41,10 +41,10 @@ func (n Note) Header() *tar.Header {
 		records[timeKey] = strconv.FormatInt(n.Touch.Unix(), 10)
 	}
 	if !n.Modified.IsZero() {
-		records[modifiedKey] = strconv.FormatInt(n.Modified.UnixNano(), 10)
+		records[modifiedKey] = formatTime(n.Modified)
 	}
 	if !n.Seen.IsZero() {
-		records[seenKey] = strconv.FormatInt(n.Seen.UnixNano(), 10)
+		records[seenKey] = formatTime(n.Seen)
 	}
 	return &tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: records}
 }
@@ -64,12 +64,17 @@ func Parse(h *tar.Header) Note {
 	return n
 }
 
+// Nanoseconds is t.UnixNano, but gives the nearest value for a time before 1678 or after 2262.
+func Nanoseconds(t time.Time) int64 { return t.Sub(time.Unix(0, 0)).Nanoseconds() }
+
+func formatTime(t time.Time) string { return strconv.FormatInt(Nanoseconds(t), 10) }
+
 // timePrefix marks an owner's name that has a time instead. A PAX record would cost 1 KiB for each entry.
 const timePrefix = "SKERRY.time="
 
 // SetTime gives an entry its exact time at the sender. Older runners read only ModTime.
 func SetTime(h *tar.Header, modified time.Time) {
-	h.Uname = timePrefix + strconv.FormatInt(modified.UnixNano(), 10)
+	h.Uname = timePrefix + formatTime(modified)
 }
 
 // TimeOf returns the time from SetTime, or else ModTime.
