@@ -63,7 +63,8 @@ func (s destSurvey) walk(ctx context.Context, at string, dir *node) {
 		dir = &node{mode: dir.mode}       // the comparison's tree stays as it is
 		_ = s.tree.read(ctx, inTree, dir) // a sync does not fail for a directory that it ignores
 	}
-	s.found.unseen = s.found.unseen || dir.children == nil && s.targets.MayNeedBelow(at)
+	hidesPrerequisites := dir.children == nil && s.targets.MayNeedBelow(at)
+	s.found.unseen = s.found.unseen || hidesPrerequisites
 	for name, child := range dir.children {
 		file := path.Join(at, name)
 		isNeeded := s.targets.Needs(file) || s.targets.NeedsBelow(file)
@@ -82,7 +83,8 @@ func (s destSurvey) walk(ctx context.Context, at string, dir *node) {
 }
 
 func (s destSurvey) mayMatterBelow(dir string) bool {
-	return s.targets.MayBuildBelow(dir) || !s.found.unseen && s.targets.MayNeedBelow(dir)
+	sourcesMatter := !s.found.unseen && s.targets.MayNeedBelow(dir)
+	return sourcesMatter || s.targets.MayBuildBelow(dir)
 }
 
 // holdsState reports whether programs such as git, Snakemake and Python keep their own files in a directory.
@@ -90,10 +92,12 @@ func holdsState(name string) bool { return strings.HasPrefix(name, ".") || name 
 
 // add takes a directory's time only if a rule names the directory.
 func (s destSurvey) add(file string, n *node) {
-	if s.targets.Names(file) || !n.isDir() && s.targets.Match(file) {
+	mayBeBuiltFile := !n.isDir() && s.targets.Match(file)
+	if mayBeBuiltFile || s.targets.Names(file) {
 		s.found.newestOutput = later(s.found.newestOutput, n.modified)
 	}
-	if s.targets.Needs(file) || !n.isDir() && s.targets.MayNeed(file) {
+	mayBeNeededFile := !n.isDir() && s.targets.MayNeed(file)
+	if mayBeNeededFile || s.targets.Needs(file) {
 		s.found.newestSource = later(s.found.newestSource, n.modified)
 	}
 }

@@ -89,7 +89,8 @@ func (t *timing) addEntries() {
 // they were written, or may be building now. It warns about the files that may be either sources or outputs.
 func (t *timing) renewSources(ctx context.Context, building bool) {
 	candidates := slices.DeleteFunc(slices.Clone(t.changed), func(s *step) bool {
-		return t.project.names(s.path) || !t.project.mayNeed(s.path) || s.from.isDir() && !t.project.needs(s.path)
+		isUnneededDir := s.from.isDir() && !t.project.needs(s.path)
+		return isUnneededDir || t.project.names(s.path) || !t.project.mayNeed(s.path)
 	})
 	if len(candidates) == 0 {
 		return
@@ -121,7 +122,8 @@ func (t *timing) renewSources(ctx context.Context, building bool) {
 func (t *timing) renewLater(candidates []*step) {
 	var oldest *step
 	for _, s := range candidates {
-		if s.renews && !t.project.isSource(s.path) && (oldest == nil || s.time.Before(oldest.time)) {
+		isOldest := oldest == nil || s.time.Before(oldest.time)
+		if isOldest && s.renews && !t.project.isSource(s.path) {
 			oldest = s
 		}
 	}

@@ -176,7 +176,10 @@ func (s *ruleSearch) compare(file string, prerequisite time.Time) bool {
 
 // exists asks Times too, because that can see outside the tree.
 func (s *ruleSearch) exists(file string) bool {
-	return s.spendLookup(file) && (s.tree.Has(file) || !s.times.Time(file).IsZero())
+	if !s.spendLookup(file) {
+		return false
+	}
+	return s.tree.Has(file) || !s.times.Time(file).IsZero()
 }
 
 // newestOf returns the latest time of the entries that match a pattern of the shell.

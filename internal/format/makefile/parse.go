@@ -197,10 +197,11 @@ func addWords(set map[string]bool, text string) {
 // recipe takes an indented line after a rule. That is a statement instead, if the rule is in a branch that make skips.
 func (p *parser) recipe(line string, s statement) {
 	name, _, value, isAssignment := s.assignment()
+	startsLikeAssignment := len(s.words) == 1 || slices.Contains(modifiers, s.words[0])
 	switch {
 	case runsUnreadMakefile(line):
 		p.addUnknownRules()
-	case isAssignment && (len(s.words) == 1 || slices.Contains(modifiers, s.words[0])):
+	case isAssignment && startsLikeAssignment:
 		if len(p.variables.values[name]) == 0 {
 			p.variables.add(name, anyText)
 		}
@@ -217,11 +218,13 @@ func runsUnreadMakefile(command string) bool {
 	}
 	inMake, isFile := false, false
 	for word := range strings.FieldsSeq(command) {
-		isExpected := isMakefile(path.Base(word)) && !slices.Contains(defaultNames, path.Base(word)) || slices.Contains(defaultNames, word)
+		isReadForAnyDir := isMakefile(path.Base(word)) && !slices.Contains(defaultNames, path.Base(word))
+		isExpected := isReadForAnyDir || slices.Contains(defaultNames, word)
 		if isFile && !isExpected {
 			return true
 		}
-		isFile = inMake && (word == "-f" || word == "--file")
+		isFileFlag := word == "-f" || word == "--file"
+		isFile = inMake && isFileFlag
 		switch strings.TrimLeft(word, "@+-") {
 		case "$(MAKE)", "${MAKE}", "make":
 			inMake = true

@@ -198,7 +198,8 @@ func (t *Targets) MayNeed(file string) bool {
 // IsSource reports whether a known rule needs a file, and none may build it. A file that only a computed prerequisite
 // could stand for is no source, unless it is a Makefile: it may be the output of rules that were not read.
 func (t *Targets) IsSource(file string) bool {
-	isNeeded := t.Needs(file) || t.needsBuiltIn(file) || t.needsUnknown && t.opened[file]
+	mayBeNeededMakefile := t.needsUnknown && t.opened[file]
+	isNeeded := mayBeNeededMakefile || t.Needs(file) || t.needsBuiltIn(file)
 	return isNeeded && !t.Match(file)
 }
 
