@@ -29,7 +29,8 @@ func (p processor) scheduleRunner(_ *raftlogv1.Command, op *raftlogv1.ScheduleRu
 	if op.GetAfterDrain() {
 		expected = skerryv1.RunnerDrained
 	}
-	stale := op.GetDrainId() != "" && (now != expected || runner.GetDrain().GetId() != op.GetDrainId())
+	sameDrain := now == expected && runner.GetDrain().GetId() == op.GetDrainId()
+	stale := op.GetDrainId() != "" && !sameDrain
 	if stale || (op.GetSchedule() == skerryv1.RunnerCordoned && draining) {
 		return &raftlogv1.Answer{Result: &raftlogv1.Answer_Runner{Runner: runner}}
 	}

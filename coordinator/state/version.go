@@ -114,7 +114,8 @@ func describesDownRunner(op *raftlogv1.SetRunnerState) bool {
 	hasGroups := slices.ContainsFunc(op.GetHoldings().GetAgents(), func(h *raftlogv1.Holding) bool {
 		return h.GetGroupsKnown() || len(h.GetGroupHashes()) > 0
 	})
-	return hasGroups || op != nil && op.Chips != nil
+	hasChips := op != nil && op.Chips != nil
+	return hasGroups || hasChips
 }
 
 // DescribesDownRunners reports whether the cluster has downRunnerVersion.

@@ -109,7 +109,9 @@ func (h *holder) add(s *sandbox, label string, namespaces []int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	kind, devices, _ := strings.Cut(label, " ")
-	s.probe, s.devices, s.namespaces = kind == probeMark, strings.Fields(devices), append(s.namespaces, namespaces...)
+	s.probe = kind == probeMark
+	s.devices = strings.Fields(devices)
+	s.namespaces = append(s.namespaces, namespaces...)
 	for _, old := range h.sandboxes {
 		if s.probe && old.ended && slices.ContainsFunc(old.devices, func(d string) bool { return slices.Contains(s.devices, d) }) {
 			old.replaced++

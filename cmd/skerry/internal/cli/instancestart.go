@@ -172,7 +172,8 @@ func (w *startWait) create(ctx context.Context, c *client.Client, req *skerryv1.
 		if ownKey && responseLost(err) {
 			repeats = true
 		}
-		if w.waitsAfter(err) || repeats && instanceio.IsOutage(err) {
+		outlastsOutage := repeats && instanceio.IsOutage(err)
+		if w.waitsAfter(err) || outlastsOutage {
 			return err
 		}
 		return nil

@@ -313,7 +313,7 @@ func (a *Acceptor) commitRunnerState(ctx context.Context, name, state string, ch
 		return nil
 	}
 	op := &raftlogv1.SetRunnerState{Name: name, State: state}
-	recorded := chips == nil || known.Chips != nil && known.GetChips() == *chips
+	recorded := chips != nil && known.Chips != nil && known.GetChips() == *chips
 	if !recorded && view.DescribesDownRunners() {
 		op.Chips = chips
 	}

@@ -29,7 +29,8 @@ func (s *Scheduler) awaitReturn(ctx context.Context, q *search, d decision) erro
 	fromCLI := via == origin.CLI && anyRunner
 	// A listener already waits if no runner is up, but it would take the refusal of an unsuitable runner as final.
 	someUp := slices.ContainsFunc(d.rejected, func(why fit.Rejection) bool { return why.Reason != fit.Down })
-	fromListener := (via == origin.Docker || via == origin.E2B) && anyRunner && someUp
+	viaListener := via == origin.Docker || via == origin.E2B
+	fromListener := viaListener && anyRunner && someUp
 	waits := q.turn.HasWaited() || fromCLI || fromListener
 	for _, h := range s.candidates(ctx, q, s.everyRunner(q)) {
 		scanning := q.Work.NPU > 0 && s.isScanning(h.Name)

@@ -69,7 +69,10 @@ func (s *Space) isIdleStep(img *image) bool {
 	if img.outlivedContainer() {
 		return true
 	}
-	return img.isStep() && (time.Since(img.lastUsed()) > grace || img.lastUsed().Before(s.catalog.usage.lastBuilt(img.Agent)))
+	if !img.isStep() {
+		return false
+	}
+	return time.Since(img.lastUsed()) > grace || img.lastUsed().Before(s.catalog.usage.lastBuilt(img.Agent))
 }
 
 // Free evicts and collects garbage until enough returns true, and reports whether it has.

@@ -120,7 +120,8 @@ func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, r
 	s := &Store{Emulators: cfg.Emulators, cfg: cfg, cas: store, holds: newHolds(), log: log}
 	s.Builds = builds.New(filepath.Join(cfg.Probe.Dir, buildDir))
 	var err error
-	if s.catalog, err = loadCatalog(ctx, store, s.holds, newUsageLog(cfg.Probe.Dir, log), log); err != nil {
+	s.catalog, err = loadCatalog(ctx, store, s.holds, newUsageLog(cfg.Probe.Dir, log), log)
+	if err != nil {
 		return nil, fmt.Errorf("load images: %w", err)
 	}
 	s.catalog.runs = cfg.Emulators.Runs()
