@@ -19,8 +19,9 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+// The link is so slow that the waits count as long even on a busy machine, where the samples are slow too.
 var (
-	fromLender = slowlink.Shape{Delay: 10 * time.Millisecond, BytesPerSecond: 8 << 20}
+	fromLender = slowlink.Shape{Delay: 10 * time.Millisecond, BytesPerSecond: 2 << 20}
 	toLender   = slowlink.Shape{Delay: 10 * time.Millisecond}
 )
 
