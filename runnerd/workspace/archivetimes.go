@@ -23,7 +23,7 @@ func (im *Import) placeWithTimes(ctx context.Context, overwrite bool) ([]error, 
 	for _, item := range im.items {
 		if item.Entry.Type == cas.TypeFile {
 			have, _ := head.entry(item.Path)
-			file := filetime.File{Path: item.Path, Time: item.Entry.MTime, Changed: !same(have, item.Entry, overwrite)}
+			file := filetime.File{Path: item.Path, Time: item.Entry.MTime, Changed: !same(have, item.Entry, overwrite), Replaced: have.MTime}
 			if !file.Changed && have.MTime.Before(file.Time) {
 				file.Changed = true
 				touched = append(touched, file)

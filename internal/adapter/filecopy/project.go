@@ -129,6 +129,9 @@ func (pr *project) mayUse(at string) bool {
 // mayNeed is needs with the prerequisites that only make could compute.
 func (pr *project) mayNeed(at string) bool { return pr.targets.MayNeed(path.Join(pr.synced, at)) }
 
+// mayBeInput is mayNeed without the entries that only a goal such as "all" needs.
+func (pr *project) mayBeInput(at string) bool { return pr.targets.MayBeInput(path.Join(pr.synced, at)) }
+
 // names reports whether a rule has an entry as its target.
 func (pr *project) names(at string) bool { return pr.targets.Names(path.Join(pr.synced, at)) }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"path"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -20,6 +21,8 @@ type timing struct {
 	changed []*step
 	// shared has the equal files and the directories of both sides.
 	shared []*step
+	// survey walks the destination on its first call.
+	survey func() destTimes
 }
 
 // planTimes gives each entry the time that it has at the source, as rsync -a does. It departs from that only
@@ -33,11 +36,12 @@ func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 	defer project.close()
 	p.hasBuildFiles = !project.targets.IsEmpty()
 	t := timing{planner: p, project: project, rewritten: map[string]bool{}}
+	t.survey = sync.OnceValue(func() destTimes { return project.survey(ctx) })
 	for _, s := range slices.Concat(p.deletions, p.copies) {
 		t.rewritten[path.Dir(s.path)] = true
 	}
 	t.addEntries()
-	t.renewSources(ctx, p.upload && len(there.running) > 0)
+	t.renewSources(p.upload && len(there.running) > 0)
 	t.alignShared()
 	t.outdateOutputs()
 	for _, s := range t.shared {
@@ -87,7 +91,7 @@ func (t *timing) addEntries() {
 
 // renewSources gives the changed sources the current time if the destination has built something since
 // they were written, or may be building now. It warns about the files that may be either sources or outputs.
-func (t *timing) renewSources(ctx context.Context, building bool) {
+func (t *timing) renewSources(building bool) {
 	candidates := slices.DeleteFunc(slices.Clone(t.changed), func(s *step) bool {
 		isUnneededDir := s.from.isDir() && !t.project.needs(s.path)
 		return isUnneededDir || t.project.names(s.path) || !t.project.mayNeed(s.path)
@@ -95,7 +99,7 @@ func (t *timing) renewSources(ctx context.Context, building bool) {
 	if len(candidates) == 0 {
 		return
 	}
-	dest := t.project.survey(ctx)
+	dest := t.survey()
 	for _, s := range t.changed {
 		if t.project.names(s.path) && t.project.mayNeed(s.path) {
 			dest.newestSource = later(dest.newestSource, s.time)
@@ -203,11 +207,27 @@ func (t *timing) outdateOutputs() {
 	}
 	for file, prerequisite := range t.project.targets.NewerPrerequisites(anyTime, t.project.ownChanges()) {
 		s := outputs[file]
-		switch before := prerequisite.Add(-coarsest); {
-		case s.to != nil && !t.rewritten[s.path] && s.from.version().same(s.to.version()):
+		if s.to != nil && !t.rewritten[s.path] && s.from.version().same(s.to.version()) {
 			s.time = s.to.modified
-		case s.time.After(before):
+		} else if before, ok := t.timeBefore(prerequisite, s); ok && s.time.After(before) {
 			s.time = before
 		}
 	}
+}
+
+// timeBefore returns a time at which a copied output is older than its prerequisite.
+//
+// make may leave the file alone, whatever the rules seem to say. So a possible input of another rule stays newer than
+// the destination's outputs, unless make has rebuilt it there since the prerequisite changed. ok is false if no time does both.
+func (t *timing) timeBefore(prerequisite time.Time, s *step) (before time.Time, ok bool) {
+	before = prerequisite.Add(-coarsest)
+	wasRebuilt := s.to != nil && t.overwrites[s.path] && !s.to.modified.Before(prerequisite)
+	if wasRebuilt || !t.project.mayBeInput(s.path) {
+		return before, true
+	}
+	newestOutput := t.survey().newestOutput
+	if !newestOutput.Before(before) {
+		before = prerequisite.Add(-time.Nanosecond)
+	}
+	return before, !newestOutput.After(prerequisite)
 }

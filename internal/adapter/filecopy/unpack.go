@@ -118,6 +118,10 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		u.files[h.Name] = h.Typeflag != tar.TypeSymlink
 	}
 	u.watch.Note(filepath.Join(u.root.Name(), to))
+	var replaced time.Time
+	if info, err := u.root.Lstat(to); err == nil {
+		replaced = info.ModTime()
+	}
 	var changed bool
 	err := install(u.root, to, true, func(tmp string) error {
 		err := write(tmp)
@@ -127,7 +131,7 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		return err
 	})
 	if err == nil && h.Typeflag == tar.TypeReg {
-		u.written = append(u.written, filetime.File{Path: to, Time: h.ModTime, Changed: changed || u.isOlder(to, h.ModTime)})
+		u.written = append(u.written, filetime.File{Path: to, Time: h.ModTime, Changed: changed || u.isOlder(to, h.ModTime), Replaced: replaced})
 	}
 	return err
 }

@@ -22,6 +22,8 @@ type File struct {
 	Time time.Time
 	// Changed is set if the copy brings new content, or a touch.
 	Changed bool
+	// Replaced is the time of the destination's file before the copy of a directory. It is zero if there was none.
+	Replaced time.Time
 }
 
 // Schedule maps the times at the source to those at the destination.

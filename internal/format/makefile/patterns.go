@@ -8,7 +8,9 @@ import (
 // rules has patterns for the files in a Makefile's rules, relative to its directory.
 type rules struct {
 	targets, prerequisites []string
-	parser                 *parser
+	// inputs has the prerequisites without those of goals.
+	inputs []string
+	parser *parser
 }
 
 func parse(text string, read func(file string) (string, error)) (r rules) {
@@ -27,7 +29,34 @@ func parse(text string, read func(file string) (string, error)) (r rules) {
 	for _, word := range prerequisites {
 		r.prerequisites = append(r.prerequisites, patternOf(word))
 	}
+	p.remaining = maxExpansion * p.size
+	for _, word := range p.words(p.inputLists()) {
+		r.inputs = append(r.inputs, patternOf(word))
+	}
+	if p.usedOutsideDir {
+		r.inputs = append(r.inputs, absolute)
+	}
 	return r
+}
+
+// inputLists returns the lists of prerequisites without those of goals. A goal is a target that is no file: a phony one, or "all" without a recipe.
+func (p *parser) inputLists() (lists []string) {
+	ofGoals := map[string]int{}
+	for _, r := range p.rules {
+		target := strings.TrimSpace(r.targets)
+		isPlainAll := target == "all" && !r.hasRecipe
+		if isPlainAll || p.phony[target] {
+			ofGoals[r.prerequisites]++
+		}
+	}
+	for _, list := range p.prerequisites {
+		if ofGoals[list] == 0 {
+			lists = append(lists, list)
+		} else {
+			ofGoals[list]--
+		}
+	}
+	return lists
 }
 
 // words expands some lists, and leaves out repeated and phony words.

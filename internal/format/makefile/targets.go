@@ -46,6 +46,9 @@ type Targets struct {
 	tree Tree
 	// named has the rules' targets, and needed has their prerequisites.
 	named, needed pathSet
+	// inputs is needed without the prerequisites of goals. inputsUnknown is set if it may lack a path.
+	inputs        pathSet
+	inputsUnknown bool
 	// vague has the directories below which any file may be a target.
 	vague map[string]bool
 	// needsUnknown is set if only make can compute a prerequisite, and needsAbsolute if one has an absolute path.
@@ -75,7 +78,7 @@ func isOtherBuildFile(name string) bool {
 
 // Read returns the targets of some build files.
 func Read(tree Tree, buildFiles []string) *Targets {
-	t := &Targets{tree: tree, named: newPathSet(), needed: newPathSet(),
+	t := &Targets{tree: tree, named: newPathSet(), needed: newPathSet(), inputs: newPathSet(),
 		vague: map[string]bool{}, makeDirs: map[string]bool{}, opened: map[string]bool{}}
 	var others []string
 	for _, file := range slices.SortedFunc(slices.Values(buildFiles), topFirst) {
@@ -116,6 +119,7 @@ func topFirst(a, b string) int {
 func (t *Targets) addUnread(dir string) {
 	t.vague[dir] = true
 	t.needsUnknown = true
+	t.inputsUnknown = true
 }
 
 // addMakefile adds the rules of a Makefile, which make may run in any of workDirs. Those that only make can read may build any file below top.
@@ -133,6 +137,9 @@ func (t *Targets) addMakefile(file, top string, workDirs []string) {
 	}
 	if !t.needed.addAll(workDirs, r.prerequisites) {
 		t.needsUnknown = true
+	}
+	if !t.inputs.addAll(workDirs, r.inputs) {
+		t.inputsUnknown = true
 	}
 	t.parsed = append(t.parsed, parsedMakefile{dir, r.parser})
 	t.needsAbsolute = t.needsAbsolute || slices.Contains(r.prerequisites, absolute)
@@ -193,6 +200,11 @@ func (t *Targets) NeedsUnknown() bool { return t.needsUnknown }
 // MayNeed is Needs with the prerequisites that only make could compute, and those of its built-in rules.
 func (t *Targets) MayNeed(file string) bool {
 	return t.needsUnknown || t.Needs(file) || t.needsBuiltIn(file)
+}
+
+// MayBeInput is MayNeed without the files that only a goal such as "all" needs.
+func (t *Targets) MayBeInput(file string) bool {
+	return t.inputsUnknown || t.inputs.has(file) || t.needsBuiltIn(file)
 }
 
 // IsSource reports whether a known rule needs a file, and none may build it. A file that only a computed prerequisite
