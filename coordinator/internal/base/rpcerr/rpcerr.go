@@ -50,6 +50,11 @@ func RunnerGone(err error) bool {
 	return errors.As(err, &e) && e.Reason == problem.RunnerUnreachable
 }
 
+// RunnerAway is RunnerGone, or a refusal by a daemon that is stopping. Either can pass with a restart.
+func RunnerAway(err error) bool {
+	return RunnerGone(err) || problem.Of(err).GetReason() == problem.ShuttingDown
+}
+
 // OutcomeUnknown reports that a change may have taken effect.
 func OutcomeUnknown(format string, args ...any) *problem.Error {
 	return problem.New(connect.CodeUnknown, problem.OutcomeUnknown, "check whether the change took effect before you repeat the call", format, args...)

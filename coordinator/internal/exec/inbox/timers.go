@@ -225,7 +225,7 @@ func (s *TimerService) recheck(ctx context.Context, t *raftlogv1.Timer) {
 		if problem.Of(err).GetReason() == problem.NotRunning {
 			_, err = s.cancel(ctx, t.GetAgent(), t.GetId())
 		}
-		if err == nil || !rpcerr.RunnerGone(err) || !pause.For(ctx, time.Second) {
+		if err == nil || !rpcerr.RunnerAway(err) || !pause.For(ctx, time.Second) {
 			return
 		}
 	}

@@ -232,7 +232,7 @@ func (s *Copies) atCopies(ctx context.Context, v *raftlogv1.ArtifactVersion, cal
 		}
 		err := call(routing.Target{Link: l, Workspace: &raftlogv1.Workspace{Runner: runner}})
 		switch {
-		case rpcerr.RunnerGone(err):
+		case rpcerr.RunnerAway(err):
 			away = append(away, runner)
 		case problem.Of(err).GetReason() == problem.StoreFailed:
 			damaged = err

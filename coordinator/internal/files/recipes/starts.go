@@ -176,7 +176,7 @@ func (r *Reruns) checkStart(ctx context.Context, id string, command *skerryv1.He
 }
 
 func waits(e *problem.Error) bool {
-	return e.Reason == problem.WorkspaceMoving || e.Reason == problem.WaitingForPilot || e.Reason == problem.OutcomeUnknown || rpcerr.RunnerGone(e)
+	return e.Reason == problem.WorkspaceMoving || e.Reason == problem.WaitingForPilot || e.Reason == problem.OutcomeUnknown || rpcerr.RunnerAway(e)
 }
 
 func (r *Reruns) submitOnce(ctx context.Context, id string, command *skerryv1.HeldRequest) (string, error) {
