@@ -28,7 +28,9 @@ type Destination struct {
 
 // KeepOutdated gives a copied file its original time, if make is then certain to rebuild it from a newer prerequisite.
 // A file that a rule may need gets that time only if it is still newer than the destination's outputs.
-// They then see its content even if make does not rewrite the file. That doubt is settled if the destination had built the file from the prerequisite.
+// They then see its content even if make does not rewrite the file.
+// A copy that includes sources is an exception, because cp renews those and make then rebuilds everything:
+// there, it is enough that the replaced file was up to date.
 func (d Destination) KeepOutdated(copied []filetime.File) {
 	originals, included := map[string]time.Time{}, map[string]bool{}
 	var files []filetime.File
@@ -63,8 +65,9 @@ func (d Destination) KeepOutdated(copied []filetime.File) {
 		return f.Time.After(newestOutputs[project])
 	}
 	files = slices.DeleteFunc(files, func(f filetime.File) bool { return newer[f.Path].IsZero() })
+	hasSources := slices.ContainsFunc(copied, func(f filetime.File) bool { return targets.IsSource(f.Path) })
 	files = slices.DeleteFunc(files, func(f filetime.File) bool {
-		wasRebuilt := !f.Replaced.Before(newer[f.Path])
+		wasRebuilt := hasSources && !f.Replaced.Before(newer[f.Path])
 		return !wasRebuilt && targets.MayNeed(f.Path) && !staysNewest(f)
 	})
 	filetime.Set(d.Dir, files)
