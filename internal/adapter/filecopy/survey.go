@@ -110,11 +110,15 @@ type changedEntries struct {
 	listed map[string]bool
 }
 
+func newChangedEntries() changedEntries {
+	return changedEntries{times: map[string]time.Time{}, names: map[string][]string{}, listed: map[string]bool{}}
+}
+
 func (c changedEntries) Names(dir string) []string  { return c.names[dir] }
 func (c changedEntries) Time(file string) time.Time { return c.times[file] }
 
-func (c changedEntries) add(file string, n *node) {
-	c.times[file] = n.modified
+func (c changedEntries) add(file string, modified time.Time) {
+	c.times[file] = modified
 	for ; file != "." && !c.listed[file]; file = path.Dir(file) {
 		c.listed[file] = true
 		c.names[path.Dir(file)] = append(c.names[path.Dir(file)], path.Base(file))
@@ -125,7 +129,7 @@ func (c changedEntries) add(file string, n *node) {
 // A directory differs if it has an entry that the source lacks.
 func (pr *project) ownChanges() changedEntries {
 	p := pr.planner
-	own := changedEntries{times: map[string]time.Time{}, names: map[string][]string{}, listed: map[string]bool{}}
+	own := newChangedEntries()
 	settled := map[string]bool{}
 	for _, s := range slices.Concat(p.copies, p.deletions, p.unchanged, p.dirs) {
 		settled[s.path] = true
@@ -134,9 +138,9 @@ func (pr *project) ownChanges() changedEntries {
 		if settled[at] {
 			return
 		}
-		own.add(path.Join(pr.synced, at), n)
+		own.add(path.Join(pr.synced, at), n.modified)
 		if dir := path.Dir(at); p.source.top.lacks(at) {
-			own.add(path.Join(pr.synced, dir), p.dest.top.at(dir))
+			own.add(path.Join(pr.synced, dir), p.dest.top.at(dir).modified)
 		}
 	})
 	return own

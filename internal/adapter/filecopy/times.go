@@ -205,13 +205,46 @@ func (t *timing) outdateOutputs() {
 	if len(outputs) == 0 {
 		return
 	}
-	for file, prerequisite := range t.project.targets.NewerPrerequisites(anyTime, t.project.ownChanges()) {
-		s := outputs[file]
-		if s.to != nil && !t.rewritten[s.path] && s.from.version().same(s.to.version()) {
-			s.time = s.to.modified
-		} else if before, ok := t.timeBefore(prerequisite, s); ok && s.time.After(before) {
-			s.time = before
+	newer := t.project.targets.NewerPrerequisites(anyTime, t.project.ownChanges())
+	for len(newer) > 0 {
+		originals, newTimes := newChangedEntries(), map[int64]time.Time{}
+		for file, prerequisite := range newer {
+			s := outputs[file]
+			delete(outputs, file)
+			original := s.time
+			t.outdate(s, prerequisite)
+			if other, found := newTimes[original.UnixNano()]; !found || s.time.Before(other) {
+				newTimes[original.UnixNano()] = s.time
+			}
+			if s.time.Before(original) {
+				originals.add(file, original)
+			}
 		}
+		newer = t.outdatedAtSource(outputs, originals, newTimes)
+	}
+}
+
+// outdatedAtSource finds the outputs that would no longer be outdated, because a prerequisite arrives with an earlier time
+// than its original one. It returns that earlier time for each. The keys of newTimes are the original times.
+func (t *timing) outdatedAtSource(outputs map[string]*step, originals changedEntries, newTimes map[int64]time.Time) map[string]time.Time {
+	times, found := map[string]time.Time{}, map[string]time.Time{}
+	for file, s := range outputs {
+		times[file] = s.time
+	}
+	for file, original := range t.project.targets.NewerPrerequisites(times, originals) {
+		if prerequisite := newTimes[original.UnixNano()]; !prerequisite.After(times[file]) {
+			found[file] = prerequisite
+		}
+	}
+	return found
+}
+
+// outdate keeps an output older than a prerequisite, if that is safe.
+func (t *timing) outdate(s *step, prerequisite time.Time) {
+	if s.to != nil && !t.rewritten[s.path] && s.from.version().same(s.to.version()) {
+		s.time = s.to.modified
+	} else if before, ok := t.timeBefore(prerequisite, s); ok && s.time.After(before) {
+		s.time = before
 	}
 }
 
