@@ -239,5 +239,9 @@ func uploadArchive(ctx context.Context, w *workspace.Workspace, h *skerryv1.Uplo
 		return nil, problem.New(connect.CodeInternal, problem.StoreFailed, "", "the files were written but not committed").
 			Suggest("%s to commit them", action.RepairWorkspace).Because(err)
 	}
-	return connect.NewResponse(&skerryv1.UploadFileResponse{BytesWritten: summary.FileBytes, Snapshot: committed.Snapshot, Archive: summary, KeptTimes: h.KeepTimes}), nil
+	res := &skerryv1.UploadFileResponse{BytesWritten: summary.FileBytes, Snapshot: committed.Snapshot, Archive: summary}
+	if h.KeepTimes {
+		res.KeptTimes = new(true)
+	}
+	return connect.NewResponse(res), nil
 }

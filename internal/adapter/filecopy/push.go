@@ -53,7 +53,7 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 			return err
 		}
 		p.report.Warnings = append(p.report.Warnings, packer.LinkWarnings(to.path)...)
-		if !res.KeptTimes && p.hasBuildFiles && !slices.Contains(p.report.Warnings, timesNotKept) {
+		if !res.GetKeptTimes() && p.hasBuildFiles && !slices.Contains(p.report.Warnings, timesNotKept) {
 			p.report.Warnings = append(p.report.Warnings, timesNotKept)
 		}
 		p.nameLateChanges(ctx, to, res.Snapshot.GetParent(), u.copies)

@@ -25,7 +25,7 @@ func (r runner) UploadFile(_ context.Context, in *connect.ClientStream[skerryv1.
 	if r.dataErr != nil {
 		return nil, r.dataErr
 	}
-	return connect.NewResponse(&skerryv1.UploadFileResponse{Archive: r.summary, KeptTimes: !r.dropsTimes, Snapshot: &skerryv1.Snapshot{Parent: r.parent}}), in.Err()
+	return connect.NewResponse(&skerryv1.UploadFileResponse{Archive: r.summary, KeptTimes: new(!r.dropsTimes), Snapshot: &skerryv1.Snapshot{Parent: r.parent}}), in.Err()
 }
 
 func contents(dir string) string {

@@ -1025,7 +1025,7 @@ type UploadFileResponse struct {
 	// Set for an archive.
 	Archive *ArchiveSummary `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`
 	// Set if keep_times was applied. A runner of release 0.7 or earlier ignores that option.
-	KeptTimes     bool `protobuf:"varint,5,opt,name=kept_times,json=keptTimes,proto3" json:"kept_times,omitempty"`
+	KeptTimes     *bool `protobuf:"varint,5,opt,name=kept_times,json=keptTimes,proto3,oneof" json:"kept_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1089,8 +1089,8 @@ func (x *UploadFileResponse) GetArchive() *ArchiveSummary {
 }
 
 func (x *UploadFileResponse) GetKeptTimes() bool {
-	if x != nil {
-		return x.KeptTimes
+	if x != nil && x.KeptTimes != nil {
+		return *x.KeptTimes
 	}
 	return false
 }
@@ -3043,14 +3043,15 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\bmodified\x18\v \x01(\v2\x1a.google.protobuf.TimestampB\x04\xea\x84\x1c\x00R\bmodified\x12#\n" +
 	"\n" +
 	"keep_times\x18\f \x01(\bB\x04\xea\x84\x1c\x00R\tkeepTimesB\r\n" +
-	"\v_concurrent\"\xe7\x01\n" +
+	"\v_concurrent\"\xfb\x01\n" +
 	"\x12UploadFileResponse\x12#\n" +
 	"\rbytes_written\x18\x01 \x01(\x04R\fbytesWritten\x12'\n" +
 	"\x04file\x18\x02 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12/\n" +
 	"\bsnapshot\x18\x03 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot\x123\n" +
-	"\aarchive\x18\x04 \x01(\v2\x19.skerry.v1.ArchiveSummaryR\aarchive\x12\x1d\n" +
+	"\aarchive\x18\x04 \x01(\v2\x19.skerry.v1.ArchiveSummaryR\aarchive\x12\"\n" +
 	"\n" +
-	"kept_times\x18\x05 \x01(\bR\tkeptTimes\"\x9c\x01\n" +
+	"kept_times\x18\x05 \x01(\bH\x00R\tkeptTimes\x88\x01\x01B\r\n" +
+	"\v_kept_times\"\x9c\x01\n" +
 	"\x0eArchiveSummary\x12\x18\n" +
 	"\aentries\x18\x01 \x01(\x04R\aentries\x12\x1d\n" +
 	"\n" +
@@ -3396,6 +3397,7 @@ func file_skerry_v1_file_proto_init() {
 		(*UploadFileRequest_Data)(nil),
 	}
 	file_skerry_v1_file_proto_msgTypes[8].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[9].OneofWrappers = []any{}
 	file_skerry_v1_file_proto_msgTypes[11].OneofWrappers = []any{}
 	file_skerry_v1_file_proto_msgTypes[12].OneofWrappers = []any{
 		(*DownloadFileResponse_Header)(nil),

@@ -1801,7 +1801,7 @@ class UploadFileResponse(Message):
     archive: ArchiveSummary = unset(ArchiveSummary)
     """Set for an archive."""
 
-    kept_times: bool = False
+    kept_times: bool | None = None
     """Set if keep_times was applied. A runner of release 0.7 or earlier ignores that option."""
 
 
