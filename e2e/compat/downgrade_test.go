@@ -13,7 +13,8 @@ import (
 )
 
 // firstWithCurrentCommands is the index of the first release that knows every command of the Raft log.
-const firstWithCurrentCommands = 6
+// It is the number of releases while none does.
+const firstWithCurrentCommands = 7
 
 // firstWithCurrentJournal is the index of the first release with the current schemaVersion of runnerd/journal.
 // Its runner must continue with the data of the current one.
