@@ -168,7 +168,9 @@ func TestOnlyAnUnconfinedSearchLooksOutside(t *testing.T) {
 	}
 }
 
-//skerry:test slow
+// The race detector adds allocations of its own.
+//
+//skerry:test slow norace
 func TestTheSearchForOutdatedFilesIsLimited(t *testing.T) {
 	var words strings.Builder
 	for i := range 50_000 {
