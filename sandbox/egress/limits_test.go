@@ -122,15 +122,21 @@ func TestSlowClients(t *testing.T) {
 // The log of one execution's requests is bounded, and says what it lacks.
 func TestAuditFlood(t *testing.T) {
 	f := newFixture(t, nil, nil, nil)
-	for range auditBurst + 100 {
+	// The limit refills meanwhile, so a slow machine needs more requests to reach it.
+	sent := 0
+	for sent < auditBurst+100 || testutil.ToFloat64(f.metrics.suppressed) == 0 {
+		if sent == 10*auditBurst {
+			t.Fatalf("none of %d records was left out", sent)
+		}
 		f.get(t, "http://a.example/")
+		sent++
 	}
 	f.Release("ex_1")
 	f.log.await(t, "audit records left out", "execution=ex_1", "count=")
 	if n := strings.Count(f.log.String(), "msg=egress "); n > auditBurst+auditRate*20 {
 		t.Errorf("%d records", n)
 	}
-	if n := testutil.ToFloat64(f.metrics.requests.WithLabelValues("test", "http", "deny", reasonRemoved)); n != auditBurst+100 {
+	if n := testutil.ToFloat64(f.metrics.requests.WithLabelValues("test", "http", "deny", reasonRemoved)); n != float64(sent) {
 		t.Errorf("%v counted", n)
 	}
 }
