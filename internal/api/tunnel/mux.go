@@ -82,6 +82,10 @@ func (m *Mux) Close(cause error) {
 func (m *Mux) Send(f *Frame) { m.enqueue(f, false) }
 
 func (m *Mux) enqueue(f *Frame, paced bool) {
+	// Once a frame may have been dropped, none must follow it: an end of file would say that the data is whole.
+	if m.ctx.Err() != nil {
+		return
+	}
 	if len(f.Data) > 0 && m.space.Acquire(m.ctx, int64(len(f.Data))) != nil {
 		return
 	}

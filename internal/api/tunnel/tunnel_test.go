@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -114,6 +115,19 @@ func TestConnectionsFollowTheModel(t *testing.T) {
 		}
 		programs.Wait()
 		waittest.Until(t, "both sides forget the connections", func() bool { return b.sides[0].Len()+b.sides[1].Len() == 0 })
+	}
+}
+
+// A select chooses randomly between the queue and the tunnel's end, so the test tries many times.
+func TestNoEndOfFileFollowsDataThatWasDropped(t *testing.T) {
+	for range 200 {
+		m := New(t.Context())
+		c := m.Accept(1)
+		m.Close(io.ErrClosedPipe)
+		c.fromSocket(strings.NewReader("data"))
+		if batch, err := m.Next(); !errors.Is(err, io.ErrClosedPipe) {
+			t.Fatalf("after its end, the tunnel has sent %v", batch)
+		}
 	}
 }
 
