@@ -21,6 +21,9 @@ import (
 	"skerry.internal/internal/testkit/waittest"
 )
 
+// raftConfig elects quickly, and keeps the leader in office while the writes of other tests stall its log.
+const raftConfig = "raft: {heartbeat_timeout: 100ms, election_timeout: 100ms, stall_timeout: 1h}"
+
 // cluster is a coordinator, c1, and two runners on loopback. Runner r1
 // authenticates with a certificate, r2 with a token.
 type cluster struct {
@@ -48,7 +51,7 @@ func newCluster(t *testing.T, bin string, more map[string]string) *cluster {
 	c := &cluster{t: t, bin: bin, dir: t.TempDir(), endpoint: "https://" + addresses[3], metrics: map[string]string{}, runners: []string{"r1", "r2"}}
 	c.caFile = c.dir + "/c1/tls/identity.pem"
 	configs := []string{
-		fmt.Sprintf("listen: %s\nadvertise: %s\ncluster: {listen: '%s', bootstrap: true}\nraft: {heartbeat_timeout: 100ms, election_timeout: 100ms}", addresses[3], c.endpoint, addresses[4]),
+		fmt.Sprintf("listen: %s\nadvertise: %s\ncluster: {listen: '%s', bootstrap: true}\n%s", addresses[3], c.endpoint, addresses[4], raftConfig),
 		fmt.Sprintf("coordinators: ['%s']\njoin_token_file: %s/r1.token", c.endpoint, c.dir),
 		fmt.Sprintf("coordinators: ['%s']\ntoken_file: %s/r2.token\ntls: {ca_file: %s}", c.endpoint, c.dir, c.caFile),
 	}

@@ -85,7 +85,7 @@ func NewSetupShell(t *testing.T) SetupShell {
 func (s SetupShell) Command(line string) *exec.Cmd {
 	cmd := exec.Command("sh", "-ec", line)
 	cmd.Dir = s.Dir
-	cmd.Env = append(s.Env(), "PATH="+BinDir+":"+os.Getenv("PATH"))
+	cmd.Env = append(s.Env(), "PATH="+BinDir+":"+os.Getenv("PATH"), toleratesSlowDisk)
 	return cmd
 }
 

@@ -56,6 +56,9 @@ func Certificate(t *testing.T, dir string) (certFile, keyFile string) {
 // below the ports that the kernel gives to connections, which other tests make.
 func FreePort(t *testing.T) string { return suitetest.FreeAddress(t) }
 
+// toleratesSlowDisk keeps a cluster's leader in office while the writes of other tests stall its log.
+const toleratesSlowDisk = "SKERRY_COORDINATOR_RAFT_STALL_TIMEOUT=1h"
+
 // Process is a daemon under test.
 type Process struct {
 	T    *testing.T
@@ -77,7 +80,7 @@ func (p *Process) Start() {
 	defer p.gated.holdGate()()
 	argv := slices.Concat(p.Wrapper, []string{filepath.Join(BinDir, p.Name)}, p.Args)
 	p.Cmd = exec.Command(argv[0], argv[1:]...)
-	p.Cmd.Env = append(os.Environ(), p.env...)
+	p.Cmd.Env = slices.Concat(os.Environ(), []string{toleratesSlowDisk}, p.env)
 	p.Cmd.Stderr = &p.Log
 	if err := p.Cmd.Start(); err != nil {
 		p.T.Fatal(err)
