@@ -2,6 +2,7 @@ package conditions
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -60,4 +61,20 @@ func TestConditionWithARegistry(t *testing.T) {
 	registry := imagetest.StartRegistry(t, false)
 	image := registry.Push(t, "box:1", imagetest.Bash(t))
 	withEachCluster(t, registry.Config(), func(t *testing.T, s site) { s.check(t, image) })
+}
+
+// There are many chips, so that their probes outlast a runner's start.
+func TestConditionLeavesListedChipsFree(t *testing.T) {
+	t.Parallel()
+	withEachCluster(t, "npu: {drivers: [fake], fake: 16}\n", func(t *testing.T, s site) {
+		free := strings.Repeat("f", 16)
+		s.D.AwaitChips(t, free)
+		for range 24 {
+			started := s.D.Admin().Start(t, "true", nil)
+			if got := s.D.Chips(t); got != free {
+				t.Fatalf("under the condition %q, the chips are %s", active, got)
+			}
+			s.D.Admin().Wait(t, started.Id)
+		}
+	})
 }

@@ -173,6 +173,7 @@ func (g *gatedApart) restartCoordinator(connected []string, random *rand.Rand) (
 }
 
 func (g *gatedApart) restartRunner(name string, random *rand.Rand) ([]string, error) {
+	awaitChips := g.noteFreeChips(g.a.T, g.api(), name)
 	how, err := interrupt(g.runners[name].Cmd, random)
 	if err == nil {
 		err = g.api().awaitLinks(g.a.T, false, name)
@@ -182,6 +183,9 @@ func (g *gatedApart) restartRunner(name string, random *rand.Rand) ([]string, er
 	}
 	if err == nil {
 		err = g.api().awaitLinks(g.a.T, true, name)
+	}
+	if err == nil {
+		err = awaitChips()
 	}
 	return []string{"runner " + name + " (" + how + ")"}, err
 }

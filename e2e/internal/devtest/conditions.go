@@ -54,6 +54,8 @@ type conditioned struct {
 	lender *lender
 	// ended is set when the test's cleanup has reached the cluster.
 	ended bool
+	// listedChips is set once a client has asked for the chips' states.
+	listedChips bool
 }
 
 // applyCondition returns nil in an ordinary run.
@@ -78,6 +80,7 @@ func applyCondition(t testing.TB, target cluster) *conditioned {
 		if c.ended {
 			return nil
 		}
+		c.listedChips = c.listedChips || r.URL.Path == rpc.NPUServiceListDevicesProcedure
 		err := c.beforeCall(r)
 		if err != nil {
 			t.Errorf("the condition %s failed before %s: %v", activeCondition, r.URL.Path, err)

@@ -148,6 +148,7 @@ func (g *gatedDev) restart(random *rand.Rand) ([]string, error) {
 	if !running(g.d.Cmd) {
 		return nil, nil
 	}
+	awaitChips := g.noteFreeChips(g.d.T, g.api(), "")
 	how, err := interrupt(g.d.Cmd, random)
 	if err != nil {
 		return nil, err
@@ -155,5 +156,8 @@ func (g *gatedDev) restart(random *rand.Rand) ([]string, error) {
 	// The test's context file must keep the gate's address.
 	ready, err := g.launch("--context", filepath.Join(g.d.Dir, "unused-context.json"))
 	g.d.Ready.PID = ready.PID
+	if err == nil {
+		err = awaitChips()
+	}
 	return []string{"skerry dev (" + how + ")"}, err
 }

@@ -17,12 +17,12 @@ func NewNPUs(t *testing.T, count string) (d *Dev, state string) {
 	t.Helper()
 	state = t.TempDir()
 	d = New(t, "SKERRY_RUNNERD_NPU_DRIVERS=fake", "SKERRY_RUNNERD_NPU_FAKE="+count, "SKERRY_RUNNERD_NPU_FAKE_STATE="+state, "SKERRY_RUNNERD_NPU_SCAN_EVERY=100ms")
-	d.Eventually("all chips are free", func() bool { return !strings.Contains(d.chips(t), "-") })
+	d.Eventually("all chips are free", func() bool { return !strings.Contains(d.Chips(t), "-") })
 	return d, state
 }
 
-// chips gives a letter for each chip's state: f(ree), h(eld), w(ithdrawn), d(rained), or - before that is known.
-func (d *Dev) chips(t *testing.T) string {
+// Chips gives a letter for each chip's state: f(ree), h(eld), w(ithdrawn), d(rained), or - before that is known.
+func (d *Dev) Chips(t *testing.T) string {
 	t.Helper()
 	res, err := d.Admin().NPU.ListDevices(t.Context(), connect.NewRequest(&skerryv1.ListDevicesRequest{}))
 	if err != nil {
@@ -50,7 +50,7 @@ func (d *Dev) AwaitChips(t *testing.T, want string) {
 			t.Errorf("chips are %s, want %s", got, want)
 		}
 	}()
-	d.Eventually("chips are "+want, func() bool { got = d.chips(t); return got == want })
+	d.Eventually("chips are "+want, func() bool { got = d.Chips(t); return got == want })
 	d.awaitOffered(t, strings.Count(want, "f")+strings.Count(want, "h"))
 }
 
