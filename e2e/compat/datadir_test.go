@@ -83,6 +83,9 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 			if i >= firstWithMounts {
 				more["r1"] += fmt.Sprintf("\nbinds: {trees: [%q]}", home)
 			}
+			if i >= firstWithChains {
+				more["c1"] = "snapshots: {interval: 0s}" // the first, after five minutes, would cover the log that the upgrade must apply
+			}
 			c := newCluster(t, releasetest.Binaries(t, repository, release), more)
 			c.release, c.home = i, home
 			checkUpgrade(c, slices.Concat(scenarios[:i+1]...))

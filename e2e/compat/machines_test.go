@@ -51,7 +51,7 @@ func (s *machines) writeInstances() {
 	s.skerry(s.agent, "instance", "stop", s.stopped)
 
 	s.paused = s.start("box")
-	s.skerry(s.agent, "sh", "--instance", s.paused, "sleep 600 & echo $! > /pid")
+	s.skerry(s.agent, "sh", "--instance", s.paused, "sleep 3600 & echo $! > /pid")
 	s.skerry(s.agent, "instance", "pause", s.paused)
 
 	s.running = s.start("task:ready")
@@ -103,7 +103,7 @@ func (s *machines) writeGangs() {
 	gang := []string{"sh", "--nodes", "2", "--network", "fabric", "--background"}
 	s.finishedGang = s.skerry(s.agent, append(gang, "cat file")...)
 	s.await(`completed`, s.agent, "exec", "list", "--limit", "1")
-	s.unfinishedGang = s.skerry(s.agent, append(gang, "echo waiting; sleep 600")...)
+	s.unfinishedGang = s.skerry(s.agent, append(gang, "echo waiting; sleep 3600")...)
 	s.await(`(?s)waiting.*waiting`, s.agent, "exec", "logs", s.unfinishedGang)
 }
 
