@@ -30,9 +30,18 @@ func deviceHook(broker *devices.Devices, host *sandbox.Host) hook {
 			}
 			return broker.Acquire(ctx, record, l)
 		},
+		await: func(ctx context.Context, r *request) error {
+			if r.Devices == nil || broker == nil {
+				return nil
+			}
+			return broker.Scanned(ctx)
+		},
 		apply: func(r *request, p *sandbox.Policy) error {
 			if r.Devices == nil {
 				return nil
+			}
+			if broker == nil {
+				return refuse("the runner has no devices any more")
 			}
 			needs, err := broker.Needs(cmp.Or(r.Devices.Lease, r.id))
 			if err != nil {
@@ -55,11 +64,12 @@ func deviceHook(broker *devices.Devices, host *sandbox.Host) hook {
 func driverFilesHook(broker *devices.Devices, host *sandbox.Host, log *slog.Logger) hook {
 	wanted := func(r *request) bool { return r.Devices == nil && r.Instance.Sandbox.HasDriverFiles() }
 	return hook{
-		prepare: func(ctx context.Context, r *request) error {
-			if wanted(r) {
-				devices.AwaitScan(ctx, broker)
+		await: func(ctx context.Context, r *request) error {
+			if !wanted(r) {
+				return nil
 			}
-			return nil
+			devices.AwaitScan(ctx, broker)
+			return context.Cause(ctx)
 		},
 		apply: func(r *request, p *sandbox.Policy) error {
 			if !wanted(r) {

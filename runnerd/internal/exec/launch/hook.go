@@ -23,6 +23,8 @@ type hook struct {
 	waitingFor func(id string) string
 	// prepare runs once, before the first apply.
 	prepare func(context.Context, *request) error
+	// await runs before each apply. It waits for what a daemon that has just started does not know yet, and fails only if its context ends.
+	await func(context.Context, *request) error
 	// apply adds the resource to the policy. It runs again when containerd creates
 	// the sandbox, possibly in a later daemon, and must give the same result.
 	apply func(*request, *sandbox.Policy) error

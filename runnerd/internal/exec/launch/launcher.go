@@ -123,6 +123,9 @@ func (l *Launcher) command(ctx context.Context, r *request) (spec supervisor.Spe
 			}
 		}
 	}
+	if err := l.await(ctx, r); err != nil {
+		return spec, err
+	}
 	p, err := l.apply(r)
 	for _, h := range r.plan.hooks {
 		if h.complete != nil && err == nil {
@@ -149,6 +152,15 @@ func refusal(err error) error {
 	return err
 }
 
+func (l *Launcher) await(ctx context.Context, r *request) (err error) {
+	for _, h := range r.plan.hooks {
+		if h.await != nil && err == nil {
+			err = h.await(ctx, r)
+		}
+	}
+	return err
+}
+
 func (l *Launcher) apply(r *request) (p sandbox.Policy, err error) {
 	p = r.policy()
 	for _, h := range r.plan.hooks {
@@ -169,6 +181,9 @@ func (l *Launcher) Begin(ctx context.Context, id string, w *workspace.Workspace,
 }
 
 func (l *Launcher) begin(ctx context.Context, r *request, h *supervisor.Handle, found bool) error {
+	if err := l.await(ctx, r); err != nil {
+		return err // the supervisor keeps waiting, for the next daemon
+	}
 	p, err := l.apply(r)
 	switch {
 	case err != nil:
