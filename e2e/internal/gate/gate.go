@@ -93,8 +93,7 @@ func (g *Gate) handler(next http.Handler) http.HandlerFunc {
 		if counts {
 			defer g.inFlight.Add(-1)
 		}
-		_ = http.NewResponseController(w).EnableFullDuplex() // HTTP/2 always is
-		next.ServeHTTP(w, r)
+		serveFullDuplex(next, w, r)
 	}
 }
 

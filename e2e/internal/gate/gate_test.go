@@ -1,6 +1,7 @@
 package gate_test
 
 import (
+	"bufio"
 	"crypto/rand"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 
 	"skerry.internal/e2e/internal/gate"
 	"skerry.internal/internal/base/earlyresponse"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 func TestAnEarlyRefusalPassesTheGate(t *testing.T) {
@@ -43,5 +45,45 @@ func TestAnEarlyRefusalPassesTheGate(t *testing.T) {
 		if err != nil || string(got) != refusal {
 			t.Fatalf("got %d bytes of the refusal, and %v", len(got), err)
 		}
+	}
+}
+
+func TestTheGateKeepsAConnectionOnlyIfItHasReadTheBody(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/early" {
+			io.Copy(io.Discard, r.Body)
+		}
+	}))
+	defer server.Close()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := &gate.Gate{Hook: func(*http.Request) error { return nil }}
+	defer g.Serve(l, gate.Target{Address: server.Listener.Addr().String()})()
+	conn, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	conn.SetDeadline(waittest.Deadline(t))
+	responses := bufio.NewReader(conn)
+	const head = "POST %s HTTP/1.1\r\nHost: gate\r\nContent-Length: 2\r\n\r\n"
+	keeps := func(request string) bool {
+		t.Helper()
+		fmt.Fprint(conn, request)
+		res, err := http.ReadResponse(responses, nil)
+		if err != nil {
+			t.Fatalf("%q: %v", request, err)
+		}
+		res.Body.Close()
+		return !res.Close
+	}
+	whole := fmt.Sprintf(head, "/whole") + "{}"
+	if !keeps(whole) {
+		t.Fatal("an ordinary call has ended its connection")
+	}
+	if keeps(fmt.Sprintf(head, "/early")) {
+		t.Error("the gate keeps a connection whose body it has not read; net/http can break it at the next call")
 	}
 }
