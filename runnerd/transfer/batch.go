@@ -183,7 +183,7 @@ func (j *job) write(tree *treeReader, files []journal.TransferFile) error {
 	isLast := int(counts.GetPending()) == len(files)
 	failed := counts.GetFailed() > 0 || slices.ContainsFunc(errs, func(err error) bool { return err != nil })
 	if isLast && !failed { // a file that failed may be a newer source of the unchanged ones
-		j.times.schedule.Touch(w.Tree(), makefile.Renewable(w.Tree(), filetime.Overtaken(j.times.files), j.times.files))
+		j.times.schedule.Touch(w.Tree(), makefile.RenewableInOrder(w.Tree(), filetime.Overtaken(j.times.files), j.times.files))
 	}
 	if err := j.commit(w, errs); err != nil {
 		return err // the next start finds out

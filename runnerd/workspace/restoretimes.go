@@ -32,7 +32,7 @@ func (w *Workspace) renewRestored(ctx context.Context, snapshot cas.Digest, p st
 	if err != nil {
 		return err
 	}
-	equal := makefile.Renewable(w.Tree(), slices.Concat(retimed, filetime.Overtaken(files)), files)
+	equal := makefile.RenewableInOrder(w.Tree(), slices.Concat(retimed, filetime.Overtaken(files)), files)
 	changed := slices.DeleteFunc(slices.Clone(files), func(f filetime.File) bool { return !f.Changed })
 	renewed := slices.Concat(changed, equal)
 	filetime.NewSchedule(renewed).Touch(w.Tree(), renewed)

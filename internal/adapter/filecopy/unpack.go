@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"skerry.internal/internal/base/filetime"
-	"skerry.internal/internal/format/makefile"
 )
 
 // Unpack extracts an untrusted archive, whose first entry is ".", as name in the
@@ -42,7 +41,7 @@ func (u *unpacker) all(r io.Reader, parent string, progress io.Writer) (err erro
 			return fmt.Errorf("%s: %w", filepath.Join(parent, u.top), err)
 		}
 	}
-	defer u.renewTimes(parent)
+	defer func() { setDownloadTimes(parent, u.top, u.written) }()
 	u.watch.top = filepath.Join(parent, u.top)
 	archive := tar.NewReader(r)
 	for {
@@ -74,15 +73,6 @@ type unpacker struct {
 	skipped []error
 	// written has the regular files, which get their times at the end.
 	written []filetime.File
-}
-
-// renewTimes gives new times to the changed files, and to the unchanged sources that must stay newer.
-func (u *unpacker) renewTimes(parent string) {
-	sources := makefile.Renewable(parent, filetime.Overtaken(u.written), u.written)
-	changed := slices.DeleteFunc(slices.Clone(u.written), func(f filetime.File) bool { return !f.Changed })
-	renewed := slices.Concat(changed, sources)
-	filetime.NewSchedule(renewed).Touch(parent, renewed)
-	keepOutdated(parent, u.top, u.written)
 }
 
 func (u *unpacker) entry(h *tar.Header, content io.Reader) error {

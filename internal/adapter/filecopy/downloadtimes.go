@@ -19,7 +19,9 @@ func SetDownloadTime(file string, original time.Time) {
 	if info, err := os.Lstat(file); err == nil && info.ModTime().Before(original) {
 		filetime.Set(parent+".", []filetime.File{{Path: name, Time: original}})
 	}
-	keepOutdated(parent, name, []filetime.File{{Path: name, Time: original, Changed: true}})
+	if dest, files, err := inBuildDir(parent, name, []filetime.File{{Path: name, Time: original, Changed: true}}); err == nil {
+		dest.KeepOutdated(files)
+	}
 }
 
 // setDownloadTime is SetDownloadTime for l. If a model has named l, it looks only at the directory that the model may use.
@@ -31,12 +33,33 @@ func (l *Local) setDownloadTime(original time.Time) {
 	makefile.Destination{Dir: l.root.Name()}.KeepOutdated([]filetime.File{{Path: l.name, Time: original, Changed: true}})
 }
 
-// keepOutdated gives the outdated targets of make, among the files that were copied to top, their original times.
-// All paths are relative to parent.
-func keepOutdated(parent, top string, files []filetime.File) {
+// setDownloadTimes is for the files that a plain download has written to top. All paths are relative to parent.
+// If it has changed any, all get the current time in their order, as with cp -r. Outdated targets of make stay so.
+func setDownloadTimes(parent, top string, written []filetime.File) {
+	if !slices.ContainsFunc(written, func(f filetime.File) bool { return f.Changed }) {
+		return
+	}
+	dest, files, err := inBuildDir(parent, top, written)
+	if err != nil {
+		filetime.NewSchedule(written).Touch(parent, written)
+		return
+	}
+	outdated := dest.Outdated(files)
+	var renewed []filetime.File
+	for i, f := range written {
+		if !outdated[files[i].Path] {
+			renewed = append(renewed, f)
+		}
+	}
+	filetime.NewSchedule(renewed).Touch(parent, renewed)
+	dest.KeepOutdated(files)
+}
+
+// inBuildDir returns the directory whose build files apply to top, and the files with paths relative to it instead of parent.
+func inBuildDir(parent, top string, files []filetime.File) (makefile.Destination, []filetime.File, error) {
 	copied, err := filepath.Abs(filepath.Join(parent, top))
 	if err != nil {
-		return
+		return makefile.Destination{}, nil, err
 	}
 	home, _ := os.UserHomeDir() // without one, the search ends at the root
 	dir := outermostBuildDir(copied, home)
@@ -46,7 +69,7 @@ func keepOutdated(parent, top string, files []filetime.File) {
 		below, _ := relative(top, f.Path) // each is top or below it
 		files[i].Path = path.Join(base, below)
 	}
-	makefile.Destination{Dir: dir, Unconfined: true}.KeepOutdated(files)
+	return makefile.Destination{Dir: dir, Unconfined: true}, files, nil
 }
 
 // outermostBuildDir returns the highest directory above a path that has a build file, or the path itself. It stays below limit.
