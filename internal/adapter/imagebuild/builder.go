@@ -73,7 +73,7 @@ type Builder struct {
 
 	architecture string
 	emulated     []string
-	caches       cacheMounts
+	cacheMounts  *cacheMounts
 	// cleanupFailed is set if an outage has outlasted the last deletion of an instance.
 	cleanupFailed bool
 }

@@ -13,8 +13,9 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// cacheMounts is what one build knows of its cache mounts. The zero value is ready.
+// cacheMounts runs the steps of one build that have cache mounts, and holds their volumes.
 type cacheMounts struct {
+	builder *Builder
 	// held is keyed by Mount.cacheKey.
 	held map[string]*heldCache
 	// steps are the finished steps that have a cache mount, in order. Their names differ.
@@ -25,6 +26,13 @@ type cacheMounts struct {
 	retried []string
 	// mayMove is set while a step can still give up its runner for another.
 	mayMove bool
+}
+
+func (b *Builder) caches() *cacheMounts {
+	if b.cacheMounts == nil {
+		b.cacheMounts = &cacheMounts{builder: b}
+	}
+	return b.cacheMounts
 }
 
 // cacheStep is a step with cache mounts, and all that is needed to run it again.
@@ -42,14 +50,14 @@ type cacheStep struct {
 }
 
 // add ignores a step that an earlier stage also has.
-func (c *cacheMounts) add(t cacheStep) {
-	if !slices.ContainsFunc(c.steps, func(known cacheStep) bool { return known.name == t.name }) {
-		c.steps = append(c.steps, t)
+func (cm *cacheMounts) add(t cacheStep) {
+	if !slices.ContainsFunc(cm.steps, func(known cacheStep) bool { return known.name == t.name }) {
+		cm.steps = append(cm.steps, t)
 	}
 }
 
-func (c *cacheMounts) lastWriter(m Mount) (t cacheStep, exists bool) {
-	for _, t := range slices.Backward(c.steps) {
+func (cm *cacheMounts) lastWriter(m Mount) (t cacheStep, exists bool) {
+	for _, t := range slices.Backward(cm.steps) {
 		if t.writesTo(m.cacheKey()) {
 			return t, true
 		}
@@ -68,55 +76,55 @@ func (t step) writesTo(key string) bool {
 	return slices.ContainsFunc(t.caches(), func(m Mount) bool { return !m.ReadOnly && m.cacheKey() == key })
 }
 
-// runWithCaches runs a step on the runner that has its cache mounts, and caches its result. If that runner
+// run runs a step on the runner that has its cache mounts, and caches its result. If that runner
 // has left or has no room, it lets the cluster choose once more. cached is set if a concurrent build has run the step instead.
-func (b *Builder) runWithCaches(ctx context.Context, t cacheStep) (image *skerryv1.Image, cached bool, _ error) {
-	runner, image, cached, err := b.runOnPreferred(ctx, t)
+func (cm *cacheMounts) run(ctx context.Context, t cacheStep) (image *skerryv1.Image, cached bool, _ error) {
+	runner, image, cached, err := cm.runOnPreferred(ctx, t)
 	if runner == "" || ctx.Err() != nil {
 		return image, cached, err
 	}
 	if errors.Is(err, errNoRoom) { // the holds stay, because the cluster may choose the same runner
-		if runner, err = b.chooseRunner(ctx, t.from); err != nil {
+		if runner, err = cm.builder.chooseRunner(ctx, t.from); err != nil {
 			return nil, false, err
 		}
-		return b.runOnce(ctx, runner, t)
+		return cm.runOnce(ctx, runner, t)
 	}
 	if !hasLeft(err) {
 		return image, cached, explainPinned(runner, err)
 	}
-	b.releaseCaches(ctx, func(c *heldCache) bool { return c.runner == runner })
-	other, elsewhere := b.chooseRunner(ctx, t.from)
+	cm.release(ctx, func(c *heldCache) bool { return c.runner == runner })
+	other, elsewhere := cm.builder.chooseRunner(ctx, t.from)
 	if elsewhere != nil {
 		return nil, false, fmt.Errorf("runner %s has the build's cache mounts, and cannot continue: %w", runner, err)
 	}
-	return b.runOnce(ctx, other, t)
+	return cm.runOnce(ctx, other, t)
 }
 
-// runOnPreferred is the first attempt of runWithCaches. runner is empty if it has found none.
-func (b *Builder) runOnPreferred(ctx context.Context, t cacheStep) (runner string, image *skerryv1.Image, cached bool, err error) {
-	b.caches.mayMove = true
-	defer func() { b.caches.mayMove = false }()
-	if runner, err = b.runnerOfCaches(ctx, t); err != nil {
+// runOnPreferred is the first attempt of run. runner is empty if it has found none.
+func (cm *cacheMounts) runOnPreferred(ctx context.Context, t cacheStep) (runner string, image *skerryv1.Image, cached bool, err error) {
+	cm.mayMove = true
+	defer func() { cm.mayMove = false }()
+	if runner, err = cm.runnerFor(ctx, t); err != nil {
 		return "", nil, false, err
 	}
-	image, cached, err = b.runOnce(ctx, runner, t)
+	image, cached, err = cm.runOnce(ctx, runner, t)
 	return runner, image, cached, err
 }
 
-// runOnce is runWithCaches for one runner. Two runs of one step would write the same files of
+// runOnce does the work of run on one runner. Two runs of one step would write the same files of
 // a shared cache mount, so it waits for another build that is running the step, as Docker does.
-func (b *Builder) runOnce(ctx context.Context, runner string, t cacheStep) (image *skerryv1.Image, cached bool, err error) {
-	if !b.NoCache {
-		done, unlock, err := b.lockStep(ctx, runner, t)
+func (cm *cacheMounts) runOnce(ctx context.Context, runner string, t cacheStep) (image *skerryv1.Image, cached bool, err error) {
+	if !cm.builder.NoCache {
+		done, unlock, err := cm.builder.lockStep(ctx, runner, t)
 		if err != nil || done != nil {
 			return done, done != nil, err
 		}
 		defer unlock()
 	}
-	if image, err = b.runAfterEarlier(ctx, runner, t, b.caches.steps); err != nil {
+	if image, err = cm.runAfterEarlier(ctx, runner, t, cm.steps); err != nil {
 		return nil, false, err
 	}
-	image, err = b.storeResult(ctx, image, t.name)
+	image, err = cm.builder.storeResult(ctx, image, t.name)
 	return image, false, err
 }
 
@@ -139,40 +147,40 @@ func explainPinned(runner string, err error) error {
 	return fmt.Errorf("the step must run on runner %s, which has its cache mount, unless the mount gets another id: %w", runner, err)
 }
 
-// runnerOfCaches returns the runner on which the build holds one of a step's cache mounts. Otherwise
+// runnerFor returns the runner on which the build holds one of a step's cache mounts. Otherwise
 // it chooses one, and prefers those that have the files of the earlier steps.
-func (b *Builder) runnerOfCaches(ctx context.Context, t cacheStep) (runner string, _ error) {
-	b.releaseCaches(ctx, func(c *heldCache) bool { return !b.isHeld(ctx, c) })
+func (cm *cacheMounts) runnerFor(ctx context.Context, t cacheStep) (runner string, _ error) {
+	cm.release(ctx, func(c *heldCache) bool { return !cm.isHeld(ctx, c) })
 	for _, m := range t.caches() {
-		if c := b.caches.held[m.cacheKey()]; c != nil {
+		if c := cm.held[m.cacheKey()]; c != nil {
 			return c.runner, nil
 		}
 	}
-	preferred, err := b.filledRunners(ctx, b.caches.mountsNear(t))
+	preferred, err := cm.filledRunners(ctx, cm.mountsNear(t))
 	if err != nil {
 		return "", err
 	}
 	for _, runner := range preferred {
-		m, err := b.probe(ctx, t.from, runner)
+		m, err := cm.builder.probe(ctx, t.from, runner)
 		if err != nil {
 			continue
 		}
 		if m.endsEarly {
-			if other, err := b.probe(ctx, t.from, ""); err == nil && !other.endsEarly {
+			if other, err := cm.builder.probe(ctx, t.from, ""); err == nil && !other.endsEarly {
 				return other.runner, nil
 			}
 		}
 		return runner, nil
 	}
-	return b.chooseRunner(ctx, t.from)
+	return cm.builder.chooseRunner(ctx, t.from)
 }
 
 // mountsNear returns the cache mounts whose runners a step prefers: its own, and then those of the earlier steps.
 // A later step may use both, and would have to run a step again if they were on two runners.
 // Stages of another architecture do not count, because their runner would have to emulate this one.
-func (c *cacheMounts) mountsNear(t cacheStep) []Mount {
+func (cm *cacheMounts) mountsNear(t cacheStep) []Mount {
 	mounts := t.caches()
-	for _, earlier := range c.steps {
+	for _, earlier := range cm.steps {
 		if earlier.from.Architecture() != t.from.Architecture() {
 			continue
 		}
@@ -186,7 +194,7 @@ func (c *cacheMounts) mountsNear(t cacheStep) []Mount {
 }
 
 // filledRunners returns the runners that the build may use, and that have a held or filled volume for one of the cache mounts.
-func (b *Builder) filledRunners(ctx context.Context, mounts []Mount) ([]string, error) {
+func (cm *cacheMounts) filledRunners(ctx context.Context, mounts []Mount) ([]string, error) {
 	var runners []string
 	add := func(runner string) {
 		if !slices.Contains(runners, runner) {
@@ -194,11 +202,11 @@ func (b *Builder) filledRunners(ctx context.Context, mounts []Mount) ([]string, 
 		}
 	}
 	for _, m := range mounts {
-		if c := b.caches.held[m.cacheKey()]; c != nil {
+		if c := cm.held[m.cacheKey()]; c != nil {
 			add(c.runner)
 			continue
 		}
-		volumes, err := b.filledVolumes(ctx, m)
+		volumes, err := cm.filledVolumes(ctx, m)
 		if err != nil {
 			return nil, err
 		}
@@ -209,7 +217,7 @@ func (b *Builder) filledRunners(ctx context.Context, mounts []Mount) ([]string, 
 	if len(runners) == 0 {
 		return nil, nil
 	}
-	site, err := b.Site(ctx)
+	site, err := cm.builder.Site(ctx)
 	return slices.DeleteFunc(runners, func(name string) bool { return !slices.Contains(site.usable, name) }), err
 }
 
@@ -232,16 +240,16 @@ func (b *Builder) probe(ctx context.Context, s *Stage, named string) (deleted ma
 
 // runAfterEarlier runs a step on a runner. It first runs those of the earlier steps again whose files
 // its cache mounts lack there. Their images are not used.
-func (b *Builder) runAfterEarlier(ctx context.Context, runner string, t cacheStep, earlier []cacheStep) (*skerryv1.Image, error) {
+func (cm *cacheMounts) runAfterEarlier(ctx context.Context, runner string, t cacheStep, earlier []cacheStep) (*skerryv1.Image, error) {
 	for _, m := range t.caches() {
-		if err := b.holdCache(ctx, runner, t.from, m); err != nil {
+		if err := cm.holdCache(ctx, runner, t.from, m); err != nil {
 			return nil, fmt.Errorf("mount %s: %w", m.Target, err)
 		}
 	}
-	if err := b.fillAgain(ctx, runner, t, earlier); err != nil {
+	if err := cm.fillAgain(ctx, runner, t, earlier); err != nil {
 		return nil, fmt.Errorf("fill the cache mount again: %w", err)
 	}
-	if err := b.forgetLater(ctx, t, b.caches.steps[len(earlier):]); err != nil {
+	if err := cm.forgetLater(ctx, t, cm.steps[len(earlier):]); err != nil {
 		return nil, err
 	}
 	t.runner = runner
@@ -250,13 +258,13 @@ func (b *Builder) runAfterEarlier(ctx context.Context, runner string, t cacheSte
 		return nil, err
 	}
 	t.result = cmp.Or(t.result, image.Id)
-	return image, b.noteFilled(ctx, t, image)
+	return image, cm.noteFilled(ctx, t, image)
 }
 
 // fillAgain runs earlier steps until a step's cache mounts have the files of all.
-func (b *Builder) fillAgain(ctx context.Context, runner string, t cacheStep, earlier []cacheStep) error {
+func (cm *cacheMounts) fillAgain(ctx context.Context, runner string, t cacheStep, earlier []cacheStep) error {
 	for i := 0; i < len(earlier); {
-		lacks, err := b.lacksFilesOf(ctx, t, earlier[i])
+		lacks, err := cm.lacksFilesOf(ctx, t, earlier[i])
 		if err != nil {
 			return err
 		}
@@ -264,10 +272,10 @@ func (b *Builder) fillAgain(ctx context.Context, runner string, t cacheStep, ear
 			i++
 			continue
 		}
-		if b.caches.holdsAlone(runner, earlier[i]) {
-			err = b.runAgain(ctx, runner, earlier[i], earlier[:i])
+		if cm.holdsAlone(runner, earlier[i]) {
+			err = cm.runAgain(ctx, runner, earlier[i], earlier[:i])
 		} else {
-			err = b.holdAlone(ctx, runner, earlier[i])
+			err = cm.holdAlone(ctx, runner, earlier[i])
 		}
 		if err != nil {
 			return err
@@ -279,10 +287,10 @@ func (b *Builder) fillAgain(ctx context.Context, runner string, t cacheStep, ear
 
 // holdAlone gives the build volumes of its own for the cache mounts that a step writes to. It must precede a
 // step that runs again: other builds do not expect that step, and would see its files change while they read them.
-func (b *Builder) holdAlone(ctx context.Context, runner string, t cacheStep) error {
+func (cm *cacheMounts) holdAlone(ctx context.Context, runner string, t cacheStep) error {
 	for _, m := range t.caches() {
 		m.Exclusive = m.Exclusive || !m.ReadOnly
-		if err := b.holdCache(ctx, runner, t.from, m); err != nil {
+		if err := cm.holdCache(ctx, runner, t.from, m); err != nil {
 			return fmt.Errorf("mount %s: %w", m.Target, err)
 		}
 	}
@@ -290,9 +298,9 @@ func (b *Builder) holdAlone(ctx context.Context, runner string, t cacheStep) err
 }
 
 // holdsAlone reports whether holdAlone has nothing to do.
-func (c *cacheMounts) holdsAlone(runner string, t cacheStep) bool {
+func (cm *cacheMounts) holdsAlone(runner string, t cacheStep) bool {
 	for _, m := range t.caches() {
-		held := c.held[m.cacheKey()]
+		held := cm.held[m.cacheKey()]
 		if held == nil || held.runner != runner {
 			return false
 		}

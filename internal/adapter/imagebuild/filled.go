@@ -24,11 +24,11 @@ func filledPrefix(volume string) string {
 	return fmt.Sprintf("%s%.10x", instanceio.CachePrefix, sha256.Sum256([]byte("filled "+volume)))
 }
 
-func (b *Builder) noteFilled(ctx context.Context, t cacheStep, image *skerryv1.Image) error {
+func (cm *cacheMounts) noteFilled(ctx context.Context, t cacheStep, image *skerryv1.Image) error {
 	for _, m := range t.caches() {
-		c := b.caches.held[m.cacheKey()]
+		c := cm.held[m.cacheKey()]
 		c.filledBy[t.name] = true
-		if _, err := b.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: filledName(t, c.volume), Cache: true}); err != nil {
+		if _, err := cm.builder.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: filledName(t, c.volume), Cache: true}); err != nil {
 			return err
 		}
 	}
@@ -37,16 +37,16 @@ func (b *Builder) noteFilled(ctx context.Context, t cacheStep, image *skerryv1.I
 
 // forgetLater must precede a step that runs again. That may overwrite what the later steps have
 // written to its cache mounts, so they no longer count as having run with those volumes.
-func (b *Builder) forgetLater(ctx context.Context, t cacheStep, later []cacheStep) error {
+func (cm *cacheMounts) forgetLater(ctx context.Context, t cacheStep, later []cacheStep) error {
 	for _, m := range t.caches() {
-		c := b.caches.held[m.cacheKey()]
+		c := cm.held[m.cacheKey()]
 		for i, l := range later {
 			if m.ReadOnly || !l.writesTo(m.cacheKey()) {
 				continue
 			}
 			later[i].mayFail = l.mayFail || c.filledBy[l.name]
 			delete(c.filledBy, l.name)
-			if err := b.deleteName(ctx, filledName(l, c.volume)); err != nil {
+			if err := cm.builder.deleteName(ctx, filledName(l, c.volume)); err != nil {
 				return err
 			}
 		}
@@ -56,14 +56,14 @@ func (b *Builder) forgetLater(ctx context.Context, t cacheStep, later []cacheSte
 
 // forgetFilled deletes the records of an earlier volume with the same name. It must precede the
 // creation of the new one, because other builds trust the records of a volume that exists.
-func (b *Builder) forgetFilled(ctx context.Context, volume string) error {
+func (cm *cacheMounts) forgetFilled(ctx context.Context, volume string) error {
 	prefix := filledPrefix(volume)
 	for {
-		res, err := call(ctx, b, b.images().ListImages, &skerryv1.ListImagesRequest{NamePrefix: prefix})
+		res, err := call(ctx, cm.builder, cm.builder.images().ListImages, &skerryv1.ListImagesRequest{NamePrefix: prefix})
 		if err != nil {
 			return err
 		}
-		deleted, err := b.deleteNames(ctx, res.Msg.Images, prefix)
+		deleted, err := cm.builder.deleteNames(ctx, res.Msg.Images, prefix)
 		if err != nil || !res.Msg.Truncated || deleted == 0 {
 			return err
 		}
@@ -96,16 +96,16 @@ func (b *Builder) deleteName(ctx context.Context, name string) error {
 }
 
 // lacksFilesOf reports whether an earlier step writes to one of t's cache mounts, and has not run with the volume that t gets.
-func (b *Builder) lacksFilesOf(ctx context.Context, t, earlier cacheStep) (bool, error) {
+func (cm *cacheMounts) lacksFilesOf(ctx context.Context, t, earlier cacheStep) (bool, error) {
 	for _, m := range t.caches() {
-		c := b.caches.held[m.cacheKey()]
+		c := cm.held[m.cacheKey()]
 		if !earlier.writesTo(m.cacheKey()) || c.filledBy[earlier.name] {
 			continue
 		}
-		if b.NoCache {
+		if cm.builder.NoCache {
 			return true, nil
 		}
-		image, err := b.Find(ctx, filledName(earlier, c.volume))
+		image, err := cm.builder.Find(ctx, filledName(earlier, c.volume))
 		if err != nil || image == nil {
 			return err == nil, err
 		}
@@ -116,18 +116,18 @@ func (b *Builder) lacksFilesOf(ctx context.Context, t, earlier cacheStep) (bool,
 
 // filledVolumes returns the volumes for a cache mount with which the last step that writes to it has run.
 // The one in which that step made its result comes first, because the files there match the image's.
-func (b *Builder) filledVolumes(ctx context.Context, m Mount) ([]*skerryv1.NamedVolume, error) {
-	last, exists := b.caches.lastWriter(m)
-	if !exists || b.NoCache {
+func (cm *cacheMounts) filledVolumes(ctx context.Context, m Mount) ([]*skerryv1.NamedVolume, error) {
+	last, exists := cm.lastWriter(m)
+	if !exists || cm.builder.NoCache {
 		return nil, nil
 	}
-	copies, err := b.copiesOf(ctx, m)
+	copies, err := cm.copiesOf(ctx, m)
 	if err != nil {
 		return nil, err
 	}
 	var filled []*skerryv1.NamedVolume
 	for _, v := range copies {
-		image, err := b.Find(ctx, filledName(last, v.Name))
+		image, err := cm.builder.Find(ctx, filledName(last, v.Name))
 		switch {
 		case err != nil:
 			return nil, err

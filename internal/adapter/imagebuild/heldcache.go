@@ -36,29 +36,29 @@ type heldCache struct {
 	filledBy map[string]bool
 }
 
-func (b *Builder) volumes() skerryv1connect.NamedVolumeServiceClient {
-	return skerryv1connect.NewNamedVolumeServiceClient(b.API.Connection())
+func (cm *cacheMounts) volumes() skerryv1connect.NamedVolumeServiceClient {
+	return skerryv1connect.NewNamedVolumeServiceClient(cm.builder.API.Connection())
 }
 
 // holdCache gives a cache mount a volume on a runner, unless it has one there that suits it.
-func (b *Builder) holdCache(ctx context.Context, runner string, s *Stage, m Mount) error {
-	old := b.caches.held[m.cacheKey()]
+func (cm *cacheMounts) holdCache(ctx context.Context, runner string, s *Stage, m Mount) error {
+	old := cm.held[m.cacheKey()]
 	if old != nil && old.runner == runner && !m.needsNew {
-		if err := b.claim(ctx, m, old); !errors.Is(err, errCacheTaken) {
+		if err := cm.claim(ctx, m, old); !errors.Is(err, errCacheTaken) {
 			return err
 		}
 	}
-	b.releaseCaches(ctx, func(c *heldCache) bool { return c == old })
+	cm.release(ctx, func(c *heldCache) bool { return c == old })
 	for {
-		c, err := b.chooseVolume(ctx, runner, m)
+		c, err := cm.chooseVolume(ctx, runner, m)
 		if err == nil {
-			err = b.mountStopped(ctx, s, m, c)
+			err = cm.mountStopped(ctx, s, m, c)
 		}
 		if err == nil {
-			if b.caches.held == nil {
-				b.caches.held = map[string]*heldCache{}
+			if cm.held == nil {
+				cm.held = map[string]*heldCache{}
 			}
-			b.caches.held[m.cacheKey()] = c
+			cm.held[m.cacheKey()] = c
 		}
 		if !errors.Is(err, errCacheTaken) || !pause.For(ctx, rand.N(time.Second)) {
 			return err
@@ -75,8 +75,8 @@ func volumeName(m Mount, runner string, number int) string {
 const searchedCopies = 256
 
 // copiesOf returns the volumes of a cache on all runners.
-func (b *Builder) copiesOf(ctx context.Context, m Mount) ([]*skerryv1.NamedVolume, error) {
-	res, err := call(ctx, b, b.volumes().ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{})
+func (cm *cacheMounts) copiesOf(ctx context.Context, m Mount) ([]*skerryv1.NamedVolume, error) {
+	res, err := call(ctx, cm.builder, cm.volumes().ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -91,8 +91,8 @@ func (b *Builder) copiesOf(ctx context.Context, m Mount) ([]*skerryv1.NamedVolum
 
 // chooseVolume returns a copy of a cache on the runner that the build may use: one that
 // has the files of the earlier steps, or else the first.
-func (b *Builder) chooseVolume(ctx context.Context, runner string, m Mount) (*heldCache, error) {
-	filled, err := b.filledVolumes(ctx, m)
+func (cm *cacheMounts) chooseVolume(ctx context.Context, runner string, m Mount) (*heldCache, error) {
+	filled, err := cm.filledVolumes(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func (b *Builder) chooseVolume(ctx context.Context, runner string, m Mount) (*he
 		} else {
 			volume = volumeName(m, runner, i-len(filled))
 		}
-		exists, users, err := b.usersOf(ctx, volume)
+		exists, users, err := cm.usersOf(ctx, volume)
 		if err != nil {
 			return nil, err
 		}
@@ -114,10 +114,10 @@ func (b *Builder) chooseVolume(ctx context.Context, runner string, m Mount) (*he
 		if m.needsNew && exists {
 			continue
 		}
-		cleared, err := b.clearCache(ctx, volume, exists)
+		cleared, err := cm.clearCache(ctx, volume, exists)
 		isNew := !exists || cleared
 		if isNew && err == nil {
-			err = b.forgetFilled(ctx, volume)
+			err = cm.forgetFilled(ctx, volume)
 		}
 		return &heldCache{runner: runner, volume: volume, isNew: isNew, filledBy: map[string]bool{}}, err
 	}
@@ -125,11 +125,11 @@ func (b *Builder) chooseVolume(ctx context.Context, runner string, m Mount) (*he
 
 // claim returns errCacheTaken if a mount needs the volume for itself, and another build holds it.
 // Of two builds that chose the same volume, at least one sees the other here.
-func (b *Builder) claim(ctx context.Context, m Mount, c *heldCache) error {
+func (cm *cacheMounts) claim(ctx context.Context, m Mount, c *heldCache) error {
 	if !m.Exclusive || c.exclusive {
 		return nil
 	}
-	_, users, err := b.usersOf(ctx, c.volume)
+	_, users, err := cm.usersOf(ctx, c.volume)
 	if err != nil {
 		return err
 	}
@@ -141,8 +141,8 @@ func (b *Builder) claim(ctx context.Context, m Mount, c *heldCache) error {
 }
 
 // usersOf returns the instances that mount a volume.
-func (b *Builder) usersOf(ctx context.Context, volume string) (exists bool, instances []string, _ error) {
-	res, err := call(ctx, b, b.volumes().ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{Name: volume})
+func (cm *cacheMounts) usersOf(ctx context.Context, volume string) (exists bool, instances []string, _ error) {
+	res, err := call(ctx, cm.builder, cm.volumes().ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{Name: volume})
 	if err != nil {
 		return false, nil, err
 	}
@@ -153,66 +153,66 @@ func (b *Builder) usersOf(ctx context.Context, volume string) (exists bool, inst
 }
 
 // clearCache applies NoCache to a cache mount, once in a build. It reports whether that has removed the volume.
-func (b *Builder) clearCache(ctx context.Context, volume string, exists bool) (removed bool, _ error) {
-	if !b.NoCache || slices.Contains(b.caches.cleared, volume) {
+func (cm *cacheMounts) clearCache(ctx context.Context, volume string, exists bool) (removed bool, _ error) {
+	if !cm.builder.NoCache || slices.Contains(cm.cleared, volume) {
 		return false, nil
 	}
-	b.caches.cleared = append(b.caches.cleared, volume)
+	cm.cleared = append(cm.cleared, volume)
 	if !exists {
 		return false, nil
 	}
-	_, err := b.volumes().DeleteNamedVolume(ctx, connect.NewRequest(&skerryv1.DeleteNamedVolumeRequest{Name: volume}))
+	_, err := cm.volumes().DeleteNamedVolume(ctx, connect.NewRequest(&skerryv1.DeleteNamedVolumeRequest{Name: volume}))
 	switch {
 	case err == nil, connect.CodeOf(err) == connect.CodeNotFound:
 		return true, nil
 	case connect.CodeOf(err) == connect.CodeFailedPrecondition:
-		b.Report("warning: a cache mount keeps its files, because another build uses it")
+		cm.builder.Report("warning: a cache mount keeps its files, because another build uses it")
 		return false, nil
 	}
 	return false, err
 }
 
 // mountStopped sets the cache's hold.
-func (b *Builder) mountStopped(ctx context.Context, s *Stage, m Mount, c *heldCache) error {
+func (cm *cacheMounts) mountStopped(ctx context.Context, s *Stage, m Mount, c *heldCache) error {
 	spec := &skerryv1.InstanceSpec{Image: s.image.Id, Network: skerryv1.NetworkNone, TimeoutWhileStopped: true,
 		Mounts: []*skerryv1.InstanceMount{{NamedVolume: c.volume, Path: "/.skerry-" + c.volume}}}
 	stop := func(own machine) (err error) {
 		c.instance = own.Instance
-		if err := b.claim(ctx, m, c); err != nil {
+		if err := cm.claim(ctx, m, c); err != nil {
 			return err
 		}
-		c.hold, err = b.stopAndHold(ctx, own)
+		c.hold, err = cm.builder.stopAndHold(ctx, own)
 		return err
 	}
 	o := machineOptions{runner: c.runner, keep: true}
-	err := b.inMachineWith(ctx, o, spec, stop)
+	err := cm.builder.inMachineWith(ctx, o, spec, stop)
 	if lacksTimeoutWhileStopped(err) {
 		spec.TimeoutWhileStopped = false // an older runner keeps it as long as any stopped instance
-		return b.inMachineWith(ctx, o, spec, stop)
+		return cm.builder.inMachineWith(ctx, o, spec, stop)
 	}
 	return err
 }
 
 // isHeld reports whether a cache's instance is still on its runner. Otherwise the volume may have been deleted.
-func (b *Builder) isHeld(ctx context.Context, c *heldCache) bool {
-	res, err := call(ctx, b, b.instances().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: c.instance})
+func (cm *cacheMounts) isHeld(ctx context.Context, c *heldCache) bool {
+	res, err := call(ctx, cm.builder, cm.builder.instances().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: c.instance})
 	return err == nil && res.Msg.Instance.GetRunner() == c.runner && res.Msg.Instance.GetState() == skerryv1.InstanceStopped
 }
 
 // ReleaseCaches must follow the last step of a build that may have cache mounts. Their files stay.
 func (b *Builder) ReleaseCaches(ctx context.Context) {
-	b.releaseCaches(ctx, func(*heldCache) bool { return true })
-	b.caches.steps = nil
+	b.caches().release(ctx, func(*heldCache) bool { return true })
+	b.caches().steps = nil
 }
 
-func (b *Builder) releaseCaches(ctx context.Context, match func(*heldCache) bool) {
-	for key, c := range b.caches.held {
+func (cm *cacheMounts) release(ctx context.Context, match func(*heldCache) bool) {
+	for key, c := range cm.held {
 		if !match(c) {
 			continue
 		}
-		delete(b.caches.held, key)
-		if err := b.release(ctx, c.hold); err != nil {
-			b.Report(fmt.Sprintf("the stopped instance %s keeps a cache mount until it is deleted: %v", c.instance, err))
+		delete(cm.held, key)
+		if err := cm.builder.release(ctx, c.hold); err != nil {
+			cm.builder.Report(fmt.Sprintf("the stopped instance %s keeps a cache mount until it is deleted: %v", c.instance, err))
 		}
 	}
 }

@@ -88,7 +88,7 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 	spec.Labels = labels
 	optional := instanceio.Optional{"dockerDefaults": "Docker's default variables"}
 	warn := func(text string) { b.Report("warning: " + text) }
-	mayMove := b.caches.mayMove && req.Runner != b.Runner
+	mayMove := b.cacheMounts != nil && b.cacheMounts.mayMove && req.Runner != b.Runner
 	starting, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	refused := func(detail string) {

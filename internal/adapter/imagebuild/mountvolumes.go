@@ -34,7 +34,7 @@ func (x *mounts) withVolumes(ctx context.Context, use func(holder machine) error
 	spec, added := x.member(), map[string]bool{}
 	for _, p := range x.points {
 		if p.Cache != "" {
-			p.volume = b.caches.held[p.cacheKey()].volume
+			p.volume = b.caches().held[p.cacheKey()].volume
 		}
 		if !added[p.volume] {
 			p.addTo(spec, p.aside(), false)

@@ -165,7 +165,7 @@ func (s *Stage) apply(ctx context.Context, t step) (err error) {
 		b.Report(Cached)
 	}
 	if len(t.caches()) > 0 {
-		b.caches.add(cacheStep{step: t, name: name, result: image.Id, from: s.Clone(), mayFail: cached})
+		b.caches().add(cacheStep{step: t, name: name, result: image.Id, from: s.Clone(), mayFail: cached})
 	}
 	s.image, s.missing = image, nil
 	return nil
@@ -188,7 +188,7 @@ func (b *Builder) storeResult(ctx context.Context, image *skerryv1.Image, name s
 func (s *Stage) executeAs(ctx context.Context, t step, name string) (image *skerryv1.Image, cached bool, err error) {
 	b := s.builder
 	if len(t.caches()) > 0 {
-		return b.runWithCaches(ctx, cacheStep{step: t, name: name, from: s})
+		return b.caches().run(ctx, cacheStep{step: t, name: name, from: s})
 	}
 	if image, err = s.execute(ctx, t); err != nil {
 		return nil, false, err
