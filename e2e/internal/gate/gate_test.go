@@ -16,6 +16,18 @@ import (
 	"skerry.internal/internal/testkit/waittest"
 )
 
+// behindGate returns the address of a gate that holds no call. It closes the server after the test.
+func behindGate(t *testing.T, server *httptest.Server) string {
+	t.Cleanup(server.Close)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := &gate.Gate{Hook: func(*http.Request) error { return nil }}
+	t.Cleanup(g.Serve(l, gate.Target{Address: server.Listener.Addr().String()}))
+	return l.Addr().String()
+}
+
 func TestAnEarlyRefusalPassesTheGate(t *testing.T) {
 	refusal := strings.Repeat("no ", 3000)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -27,16 +39,10 @@ func TestAnEarlyRefusalPassesTheGate(t *testing.T) {
 		_ = conn.(*net.TCPConn).SetLinger(0)
 		conn.Close()
 	}))
-	defer server.Close()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	g := &gate.Gate{Hook: func(*http.Request) error { return nil }}
-	defer g.Serve(l, gate.Target{Address: server.Listener.Addr().String()})()
+	address := behindGate(t, server)
 	client := &http.Client{Transport: earlyresponse.Keep(&http.Transport{DisableKeepAlives: true})}
 	for range 20 { // the gate's write races with its read
-		res, err := client.Post("http://"+l.Addr().String(), "application/octet-stream", rand.Reader)
+		res, err := client.Post("http://"+address, "application/octet-stream", rand.Reader)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,14 +60,8 @@ func TestTheGateKeepsAConnectionOnlyIfItHasReadTheBody(t *testing.T) {
 			io.Copy(io.Discard, r.Body)
 		}
 	}))
-	defer server.Close()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	g := &gate.Gate{Hook: func(*http.Request) error { return nil }}
-	defer g.Serve(l, gate.Target{Address: server.Listener.Addr().String()})()
-	conn, err := net.Dial("tcp", l.Addr().String())
+	address := behindGate(t, server)
+	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
