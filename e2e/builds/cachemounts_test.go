@@ -51,8 +51,8 @@ func TestConcurrentBuildsSeeTheirCacheMounts(t *testing.T) {
 			// Steps spread sooner if the other runner can load their image on demand, as it does a large one.
 			u := userOf(t, devtest.NewApartWith(t, "", "images: {on_demand_min_bytes: 0}\n", "one", "two"), "one")
 			u.Dockerfile(c.dockerfile)
-			u.Expect(`for n in $(seq 8); do skerry image build `+c.flags+` --build-arg N=$n . >log$n 2>&1 & done; wait
-				echo $(cat log? | grep -c '^saw filled') filled, $(cat log? | grep -c ^ran-filler) fillers; grep -h ^skerry: log? || true; skerry instance list | wc -l`,
+			u.Expect(`for n in $(seq 8); do skerry image build `+c.flags+` --build-arg N=$n . >log$n 2>&1 || cp log$n failed$n & done; wait
+				echo $(cat log? | grep -c '^saw filled') filled, $(cat log? | grep -c ^ran-filler) fillers; cat failed? 2>/dev/null || true; skerry instance list | wc -l`,
 				"8 filled, 8 fillers\n1\n")
 		})
 	}
@@ -176,7 +176,7 @@ const pausedBuild = `skerry image build $flags --build-arg N=a . >log 2>&1 & bui
 	home() { skerry instance list | grep -w stopped | grep -ow 'one\|two\|cpu-pilot-[a-z0-9-]*'; }
 	admin() { SKERRY_TOKEN=$(cat admin) skerry "$@" >/dev/null; }
 	resume() { skerry sh --instance $(skerry instance list | awk '/running/ { print $1 }') 'touch /tmp/go' >/dev/null 2>&1 || true; }
-	finish() { code=0; wait $build || code=$?; echo "$code $(grep '^saw\|^ran-' log | xargs)."; grep ^skerry: log || true; }
+	finish() { code=0; wait $build || code=$?; echo "$code $(grep '^saw\|^ran-' log | xargs)."; test $code = 0 || grep ^skerry: log; }
 	`
 
 const pauses = "echo paused; until test -e /tmp/go; do sleep 0.1; done"
@@ -228,8 +228,8 @@ func TestABuildKeepsItsCacheMountInAPool(t *testing.T) {
 	s.Pilot("cpu", "")
 	u := userOf(t, s.Apart, "store")
 	u.Dockerfile(fmt.Sprintf(fillThenRead, "", "true"))
-	u.Expect(`for n in $(seq 8); do skerry image build --runner cpu --timeout 10m --build-arg N=$n . >log$n 2>&1 & done; wait
-		echo $(cat log? | grep -c '^saw filled') filled; grep -h ^skerry: log? || true; skerry instance list | wc -l`, "8 filled\n1\n")
+	u.Expect(`for n in $(seq 8); do skerry image build --runner cpu --timeout 10m --build-arg N=$n . >log$n 2>&1 || cp log$n failed$n & done; wait
+		echo $(cat log? | grep -c '^saw filled') filled; cat failed? 2>/dev/null || true; skerry instance list | wc -l`, "8 filled\n1\n")
 	u.Dockerfile(fmt.Sprintf(fillThenRead, "", pauses))
 	u.Expect("flags='--runner cpu --timeout 10m'; "+pausedBuild+`admin runner cordon $(home); resume; finish`, "0 ran-filler ran-filler saw filled.\n")
 }

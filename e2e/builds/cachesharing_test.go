@@ -18,10 +18,10 @@ RUN --mount=type=cache,target=/c test -s /c/clone/value && echo whole $N && if c
 
 // eightBuilds defines a function that passes its arguments to eight concurrent builds, and counts what they print.
 const eightBuilds = `eight() {
-		for n in $(seq 8); do skerry image build "$@" --build-arg N=$n . >log$n 2>&1 & done; wait
+		for n in $(seq 8); do skerry image build "$@" --build-arg N=$n . >log$n 2>&1 || cp log$n failed$n & done; wait
 		count() { cat log? | grep -c "$1" || true; }
 		echo "$(count ^ran-clone) clones, $(count ^whole) whole, $(count ^matching) matching, $(count warning) warnings."
-		grep -h ^skerry: log? || true
+		cat failed? 2>/dev/null || true
 	}
 	`
 
