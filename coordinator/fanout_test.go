@@ -1,12 +1,15 @@
 package coordinator
 
 import (
+	"context"
+	"maps"
 	"slices"
 	"testing"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -71,6 +74,35 @@ func TestListOfEndedExecutionsNamesAnOldRunner(t *testing.T) {
 		}
 		if _, err := list("failed", "old"); problem.Of(err).GetReason() != problem.Unsupported {
 			t.Errorf("naming the old runner: %v", err)
+		}
+	})
+}
+
+func TestListOfInstancesKeepsARunnerThatMeasuresSlowly(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		k := start(t)
+		ann, boss := k.instancesAs(k.token("agent", "ann")), k.instancesAs(k.token("admin", "boss"))
+		for name, takes := range map[string]time.Duration{"quick": 0, "busy": 5 * time.Second, "stuck": time.Hour} {
+			r := instanceRunner(name, 1)
+			r.OnMeasure = func(ctx context.Context) *skerryv1.InstanceUsage {
+				pause.For(ctx, takes)
+				return &skerryv1.InstanceUsage{MemoryBytes: 7}
+			}
+			k.run(r)
+			ann.start(&startRequest{Runner: name})
+		}
+		for what, page := range map[string]*skerryv1.ListInstancesResponse{
+			"own":       ann.list(&skerryv1.ListInstancesRequest{Usage: true}),
+			"everybody": boss.list(&skerryv1.ListInstancesRequest{Usage: true, Everybody: true}),
+			"one agent": boss.list(&skerryv1.ListInstancesRequest{Usage: true, Everybody: true, Agent: "ann"}),
+		} {
+			memory := map[string]uint64{}
+			for _, i := range page.GetInstances() {
+				memory[i.GetRunner()] = i.GetUsage().GetMemoryBytes()
+			}
+			if !maps.Equal(memory, map[string]uint64{"quick": 7, "busy": 7, "stuck": 0}) || len(page.GetUnreachableRunners()) > 0 {
+				t.Errorf("%s: memory %v, unreachable %q", what, memory, page.GetUnreachableRunners())
+			}
 		}
 	})
 }

@@ -175,7 +175,11 @@ func (s instances) StartInstance(_ context.Context, req *connect.Request[skerryv
 }
 
 // ListInstances implements InstanceServiceHandler.
-func (s instances) ListInstances(_ context.Context, req *connect.Request[skerryv1.ListInstancesRequest]) (*connect.Response[skerryv1.ListInstancesResponse], error) {
+func (s instances) ListInstances(ctx context.Context, req *connect.Request[skerryv1.ListInstancesRequest]) (*connect.Response[skerryv1.ListInstancesResponse], error) {
+	var usage *skerryv1.InstanceUsage
+	if req.Msg.GetUsage() && s.OnMeasure != nil {
+		usage = s.OnMeasure(ctx)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out, ask := &skerryv1.ListInstancesResponse{}, req.Msg
@@ -190,7 +194,9 @@ func (s instances) ListInstances(_ context.Context, req *connect.Request[skerryv
 		switch out.Total++; {
 		case ask.GetPageToken() != "" && id >= ask.GetPageToken():
 		case len(out.Instances) < int(ask.GetLimit()):
-			out.Instances = append(out.Instances, proto.CloneOf(i))
+			listed := proto.CloneOf(i)
+			listed.Usage = usage
+			out.Instances = append(out.Instances, listed)
 		default:
 			out.NextPageToken = out.Instances[len(out.Instances)-1].GetId()
 		}

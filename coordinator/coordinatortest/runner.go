@@ -35,6 +35,8 @@ type Runner struct {
 
 	// OnKeep, when set, is called when KeepArtifacts has kept all.
 	OnKeep func(context.Context)
+	// OnMeasure, when set, returns the usage of each instance in a list that asks for it.
+	OnMeasure func(context.Context) *skerryv1.InstanceUsage
 
 	// Transfers, when set, is its TransferControlService.
 	Transfers rpc.TransferControlServiceHandler

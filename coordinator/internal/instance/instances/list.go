@@ -48,6 +48,7 @@ func (l Lister) List(ctx context.Context, req *skerryv1.ListInstancesRequest) (*
 	ask := proto.CloneOf(req)
 	ask.Limit, ask.Runner = cmp.Or(req.GetLimit(), defaultPage), ""
 	ask.Agent, ask.Everybody = "", req.GetEverybody() && req.GetAgent() == ""
+	ask.Usage = false // see addUsage
 	pages, missing, err := routing.FanOut(ctx, asked, !single, func(ctx context.Context, at *raftlogv1.Workspace) (*connect.Response[skerryv1.ListInstancesResponse], error) {
 		return l.page(ctx, at, ask)
 	})
@@ -60,6 +61,9 @@ func (l Lister) List(ctx context.Context, req *skerryv1.ListInstancesRequest) (*
 		more = more || page.Msg.GetNextPageToken() != ""
 	}
 	cutPage(l.Store.Read(), out, int(ask.GetLimit()), more)
+	if req.GetUsage() {
+		l.addUsage(ctx, asked, ask, out.Instances)
+	}
 	for _, i := range out.Instances {
 		if req.GetEverybody() && i.GetSpec() != nil {
 			instancerecord.Redact(i)
@@ -76,10 +80,6 @@ func (l Lister) page(ctx context.Context, at *raftlogv1.Workspace, req *skerryv1
 	to, err := l.Router.Reach(at.GetAgent(), at.GetRunner(), "runner")
 	if err != nil {
 		return nil, err
-	}
-	if req.GetUsage() && !to.Link.KeepsHistory() {
-		req = proto.CloneOf(req)
-		req.Usage = false
 	}
 	return routing.Forward(ctx, to, req, to.Link.Instances.ListInstances, routing.Reads)
 }
