@@ -16,7 +16,7 @@ import (
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-// diskSite has the runners a, whose disk can fail, and b. Both have the image.
+// diskSite has the runners a, whose disk can fail, and b. Only b has the image.
 type diskSite struct {
 	*devtest.Apart
 	m        devtest.Machines
@@ -126,7 +126,8 @@ func TestI3StartThatItsRunnerFailsRunsOnceElsewhere(t *testing.T) {
 	for range 3 { // a stays the emptier one, although its deleted instances count for some seconds
 		s.m.Adopt(s.start("b").Id)
 	}
-	devtest.Succeed(t, s.m.API().DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: s.start("a").Id})
+	// A start may load the image on demand, and placement prefers a runner that has all of it.
+	devtest.Succeed(t, skerryv1connect.NewImageServiceClient(s.m.HTTP()).PullImage, &skerryv1.PullImageRequest{Runner: "a", Reference: s.image, IfMissing: true})
 	bad := devtest.Succeed(t, s.m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Image: s.image, User: "absent"}}).Instance
 	if bad.Runner != "a" || bad.EndOwner != ending.Task || bad.Fault != nil {
 		t.Errorf("the task's own mistake: %v", bad)
