@@ -50,7 +50,7 @@ func NewImageUser(t *testing.T) ImageUser {
 // prints the exit code and the last line of a command that must fail.
 func (u ImageUser) Shell(script string) string {
 	u.T.Helper()
-	const fails = `fails() { local out; if out=$("$@" 2>&1); then return 1; else echo "$? ${out##*$'\n'}"; fi; }` + "\n"
+	fails := `fails() { local out; if out=$("$@" 2>&1); then return 1; else echo "$? $(` + lastLine() + ` <<<"$out")"; fi; }` + "\n"
 	cmd := exec.Command("bash", "-euo", "pipefail", "-c", "PATH="+BinDir+":$PATH; umask 022\n"+fails+script)
 	var stderr strings.Builder
 	cmd.Dir, cmd.Stderr, cmd.Env = u.Dir, &stderr, append(u.Env(), "SKERRY_ENDPOINT="+u.Ready.Endpoint, "SKERRY_TOKEN="+u.Token)

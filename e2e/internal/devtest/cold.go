@@ -8,11 +8,13 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/testkit/condition"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -57,6 +59,27 @@ func (c *cold) evidence() string {
 		return ""
 	}
 	return fmt.Sprintf("%d images on demand, %d bytes over the slow link, background copy %t", borrowed, c.lender.sent(), c.backgroundCopy)
+}
+
+// imageWaitSummary matches the suspected tasks in a listener's summary, if all have only waited for their image.
+var imageWaitSummary = regexp.MustCompile(`skerry: \d+ waited long .*\n(  .* image_wait: [^;\n]*\n)+skerry: to list the suspected ones: .*\n`)
+
+// WithoutColdWaits removes the waits for images from the summaries of skerry docker and skerry e2b.
+// Under the condition cold, the host's load decides whether a wait is long. Otherwise the output is unchanged.
+func WithoutColdWaits(output string) string {
+	if activeCondition != condition.Cold {
+		return output
+	}
+	return imageWaitSummary.ReplaceAllString(output, "")
+}
+
+// lastLine is a shell command that prints the last line of its input. Under the condition cold, it skips
+// the note that a command which was cut off had waited long for its image, because that depends on the host's load.
+func lastLine() string {
+	if activeCondition != condition.Cold {
+		return "tail -n 1"
+	}
+	return `{ grep -av '^skerry: image_wait: [^;]*$' | tail -n 1; }`
 }
 
 // sendToLender makes the first message of an upload name the lender, unless it names another runner.

@@ -176,10 +176,10 @@ func (l *Listener) Shell(script string) string {
 	return l.Run("bash", "-euo", "pipefail", "-c", prelude+script)
 }
 
-// Expect runs a script whose output must have the parts, in order.
+// Expect runs a script whose output must have the parts, in order. See devtest.WithoutColdWaits for what it ignores.
 func (l *Listener) Expect(script string, parts ...string) {
 	l.T.Helper()
-	devtest.WantInOrder(l.T, script, l.Shell(script)+"\n", parts...)
+	devtest.WantInOrder(l.T, script, devtest.WithoutColdWaits(l.Shell(script)+"\n"), parts...)
 }
 
 // Python is Run for a file of the test's package, with Docker's SDK.
