@@ -66,6 +66,11 @@ func (d *Dev) ForwardTo(id, ports string, flags ...string) (address string, cmd 
 	d.T.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	said = &Lines{}
 	go said.read(stderr)
+	d.T.Cleanup(func() {
+		if d.T.Failed() {
+			d.T.Logf("skerry port-forward said:\n%s", said.Text())
+		}
+	})
 	d.Eventually("port-forward listens", func() bool {
 		_, after, found := strings.Cut(said.Text(), "forwarding ")
 		address, _, _ = strings.Cut(after, " ")

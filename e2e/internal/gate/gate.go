@@ -133,7 +133,8 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body != nil {
 		r.Body = interruptible(r.Body)
 	}
-	return t.http2.RoundTrip(r)
+	// Concurrent calls on one transport can take each other's connection, and a call with a body is not repeated.
+	return t.http2.Clone().RoundTrip(r)
 }
 
 // interruptible returns a body whose Close ends a Read that waits. Without that, a stream that the server

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 
 	"skerry.internal/e2e/internal/gate"
@@ -86,4 +87,37 @@ func TestTheGateKeepsAConnectionOnlyIfItHasReadTheBody(t *testing.T) {
 	if keeps(fmt.Sprintf(head, "/early")) {
 		t.Error("the gate keeps a connection whose body it has not read; net/http can break it at the next call")
 	}
+}
+
+func TestConcurrentHTTP2CallsPassTheGate(t *testing.T) {
+	protocols := new(http.Protocols)
+	protocols.SetUnencryptedHTTP2(true)
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) }))
+	server.Config.Protocols = protocols
+	server.Start()
+	address := behindGate(t, server)
+	client := &http.Client{Transport: &http.Transport{Protocols: protocols}}
+	echo := func() error {
+		res, err := client.Post("http://"+address, "text/plain", strings.NewReader("hello"))
+		if err != nil {
+			return err
+		}
+		defer res.Body.Close()
+		if got, err := io.ReadAll(res.Body); err != nil || string(got) != "hello" {
+			return fmt.Errorf("got %q, and %w", got, err)
+		}
+		return nil
+	}
+	var all sync.WaitGroup
+	for range 32 {
+		all.Go(func() {
+			for range 30 { // the calls race for each new connection
+				if err := echo(); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
 }
