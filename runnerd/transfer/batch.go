@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/base/filetime"
-	"skerry.internal/internal/format/makefile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/journal"
@@ -183,7 +181,7 @@ func (j *job) write(tree *treeReader, files []journal.TransferFile) error {
 	isLast := int(counts.GetPending()) == len(files)
 	failed := counts.GetFailed() > 0 || slices.ContainsFunc(errs, func(err error) bool { return err != nil })
 	if isLast && !failed { // a file that failed may be a newer source of the unchanged ones
-		j.times.schedule.Touch(w.Tree(), makefile.RenewableInOrder(w.Tree(), filetime.Overtaken(j.times.files), j.times.files))
+		j.times.renewUnchanged(w)
 	}
 	if err := j.commit(w, errs); err != nil {
 		return err // the next start finds out

@@ -40,12 +40,13 @@ func (im *Import) placeWithTimes(ctx context.Context, overwrite bool) ([]error, 
 		return nil, err
 	}
 	schedule.Touch(im.w.Tree(), im.touched)
+	dest := makefile.Destination{Dir: im.w.Tree()}
 	// A file that was refused may be a newer source of the unchanged ones.
 	if refused := slices.ContainsFunc(errs, func(err error) bool { return err != nil }); !refused {
 		schedule.Touch(im.w.Tree(), touched)
-		schedule.Touch(im.w.Tree(), makefile.RenewableInOrder(im.w.Tree(), filetime.Overtaken(files), files))
+		schedule.Touch(im.w.Tree(), dest.Renewable(dest.Overtaken(files), files))
 	}
-	makefile.Destination{Dir: im.w.Tree()}.KeepOutdated(im.placed(files))
+	dest.KeepOutdated(im.placed(files))
 	return errs, nil
 }
 

@@ -32,17 +32,21 @@ func (w *Workspace) renewRestored(ctx context.Context, snapshot cas.Digest, p st
 	if err != nil {
 		return err
 	}
-	equal := makefile.RenewableInOrder(w.Tree(), slices.Concat(retimed, filetime.Overtaken(files)), files)
+	dest := makefile.Destination{Dir: w.Tree()}
+	equal := dest.Renewable(slices.Concat(retimed, dest.Overtaken(files)), files)
 	changed := slices.DeleteFunc(slices.Clone(files), func(f filetime.File) bool { return !f.Changed })
 	renewed := slices.Concat(changed, equal)
 	filetime.NewSchedule(renewed).Touch(w.Tree(), renewed)
 	if len(changed) == 0 {
 		return nil
 	}
+	dest.KeepOutdated(files)
 	oldest := slices.MinFunc(changed, func(a, b filetime.File) int { return a.Time.Compare(b.Time) })
 	sources, err := w.changedSources(ctx, head, snapshot, p, oldest)
-	sources = makefile.Renewable(w.Tree(), sources, files)
-	filetime.NewSchedule(sources).Touch(w.Tree(), sources)
+	if len(sources) > 0 && len(dest.PossibleOutputs(changed, sources)) > 0 {
+		sources = dest.Renewable(sources, files)
+		filetime.NewSchedule(sources).Touch(w.Tree(), sources)
+	}
 	return err
 }
 

@@ -25,7 +25,7 @@ func TestEveryWayOfWritingKeepsWhatItReplaces(t *testing.T) {
 	ways := map[string]func(t *testing.T, b *Backups, dir string) error{
 		"a file": func(_ *testing.T, b *Backups, dir string) error { return b.Write(dir+"/a", 0o644, fillWith("new")) },
 		"an archive": func(_ *testing.T, b *Backups, dir string) error {
-			_, err := UnpackContents(bytes.NewReader(archiveOf("new", "a")), filepath.Dir(dir), filepath.Base(dir), io.Discard, &RuleWatch{}, b)
+			_, err := UnpackContents(bytes.NewReader(archiveOf("new", "a")), filepath.Dir(dir), filepath.Base(dir), io.Discard, &RuleWatch{}, b, &DownloadTimes{})
 			return err
 		},
 		"a sync": func(t *testing.T, b *Backups, dir string) error {

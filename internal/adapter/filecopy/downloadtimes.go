@@ -11,65 +11,105 @@ import (
 	"skerry.internal/internal/format/makefile"
 )
 
-// SetDownloadTime is for one file that a plain download has written, and that has the time original at the source.
-// If the download did not change the content, the file still has its earlier time, and a later original is a touch.
-// An outdated target of make gets the original time.
-func SetDownloadTime(file string, original time.Time) {
+// DownloadTimes gives the files of one plain download their times, in one order for all its sources.
+// The zero value is ready. Its owner must call Finish.
+type DownloadTimes struct {
+	// parent is the directory that receives the sources, and tops has their names there.
+	parent string
+	tops   []string
+	// written has paths relative to parent.
+	written []filetime.File
+}
+
+// Write calls write, which must replace a file through Backups.Write. original is the file's time at the source.
+func (t *DownloadTimes) Write(file string, original time.Time, write func() error) error {
+	replaced := modified(file)
+	if err := write(); err != nil {
+		return err
+	}
+	t.addFile(file, original, replaced)
+	return nil
+}
+
+// addFile takes the time of the file that the download has replaced. Equal content has kept that time.
+func (t *DownloadTimes) addFile(file string, original, replaced time.Time) {
 	parent, name := filepath.Split(file)
-	if info, err := os.Lstat(file); err == nil && info.ModTime().Before(original) {
-		filetime.Set(parent+".", []filetime.File{{Path: name, Time: original}})
+	f := filetime.File{Path: name, Time: original, Changed: !modified(file).Equal(replaced), Replaced: replaced}
+	if !f.Changed && replaced.Before(original) { // it was touched at the source
+		filetime.Set(parent+".", []filetime.File{f})
 	}
-	if dest, files, err := inBuildDir(parent, name, []filetime.File{{Path: name, Time: original, Changed: true}}); err == nil {
-		dest.KeepOutdated(files)
-	}
+	t.add(parent+".", name, []filetime.File{f})
 }
 
-// setDownloadTime is SetDownloadTime for l. If a model has named l, it looks only at the directory that the model may use.
-func (l *Local) setDownloadTime(original time.Time) {
-	if !l.forModel {
-		SetDownloadTime(l.Path, original)
-		return
-	}
-	makefile.Destination{Dir: l.root.Name()}.KeepOutdated([]filetime.File{{Path: l.name, Time: original, Changed: true}})
-}
-
-// setDownloadTimes is for the files that a plain download has written to top. All paths are relative to parent.
-// If it has changed any, all get the current time in their order, as with cp -r. Outdated targets of make stay so.
-func setDownloadTimes(parent, top string, written []filetime.File) {
-	if !slices.ContainsFunc(written, func(f filetime.File) bool { return f.Changed }) {
-		return
-	}
-	dest, files, err := inBuildDir(parent, top, written)
+// modified is zero for a missing file.
+func modified(file string) time.Time {
+	info, err := os.Stat(file)
 	if err != nil {
-		filetime.NewSchedule(written).Touch(parent, written)
+		return time.Time{}
+	}
+	return info.ModTime()
+}
+
+func (t *DownloadTimes) add(parent, top string, written []filetime.File) {
+	if parent = filepath.Clean(parent); parent != t.parent {
+		t.Finish()
+		t.parent = parent
+	}
+	t.tops = append(t.tops, top)
+	t.written = append(t.written, written...)
+}
+
+// Finish gives the current time to the changed files, and to those that must stay newer. Outdated targets of make stay so.
+func (t *DownloadTimes) Finish() {
+	defer func() { *t = DownloadTimes{} }()
+	if !slices.ContainsFunc(t.written, func(f filetime.File) bool { return f.Changed }) {
 		return
 	}
-	outdated := dest.Outdated(files)
+	dest, files := t.inBuildDir()
+	renewable := map[string]bool{}
+	for _, f := range dest.Renewable(dest.Overtaken(files), files) {
+		renewable[f.Path] = true
+	}
 	var renewed []filetime.File
-	for i, f := range written {
-		if !outdated[files[i].Path] {
+	for i, f := range t.written {
+		if f.Changed || renewable[files[i].Path] {
 			renewed = append(renewed, f)
 		}
 	}
-	filetime.NewSchedule(renewed).Touch(parent, renewed)
+	filetime.NewSchedule(renewed).Touch(t.parent, renewed)
 	dest.KeepOutdated(files)
 }
 
-// inBuildDir returns the directory whose build files apply to top, and the files with paths relative to it instead of parent.
-func inBuildDir(parent, top string, files []filetime.File) (makefile.Destination, []filetime.File, error) {
-	copied, err := filepath.Abs(filepath.Join(parent, top))
+// inBuildDir returns the directory whose build files apply to the download, and the written files with paths relative to it.
+func (t *DownloadTimes) inBuildDir() (makefile.Destination, []filetime.File) {
+	top := "."
+	if len(t.tops) == 1 {
+		top = t.tops[0]
+	}
+	copied, err := filepath.Abs(filepath.Join(t.parent, top))
 	if err != nil {
-		return makefile.Destination{}, nil, err
+		return makefile.Destination{Dir: t.parent, Unconfined: true}, t.written
 	}
 	home, _ := os.UserHomeDir() // without one, the search ends at the root
 	dir := outermostBuildDir(copied, home)
 	base, _ := relative(dir, copied)
-	files = slices.Clone(files)
+	files := slices.Clone(t.written)
 	for i, f := range files {
 		below, _ := relative(top, f.Path) // each is top or below it
 		files[i].Path = path.Join(base, below)
 	}
-	return makefile.Destination{Dir: dir, Unconfined: true}, files, nil
+	return makefile.Destination{Dir: dir, Unconfined: true}, files
+}
+
+// setDownloadTime is for a file that a plain download has written to l. If a model has named l, it looks only at the directory that the model may use.
+func (l *Local) setDownloadTime(original, replaced time.Time) {
+	if l.forModel {
+		makefile.Destination{Dir: l.root.Name()}.KeepOutdated([]filetime.File{{Path: l.name, Time: original, Changed: true}})
+		return
+	}
+	var times DownloadTimes
+	times.addFile(l.Path, original, replaced)
+	times.Finish()
 }
 
 // outermostBuildDir returns the highest directory above a path that has a build file, or the path itself. It stays below limit.

@@ -139,7 +139,7 @@ func TestCopyNamesFilesThatLoseProtection(t *testing.T) {
 			home := newHome(t, beforeRuleChange+tt.script+"; tar cf s.tar -C s .")
 			archive, _ := os.ReadFile(home + "/s.tar")
 			var watch RuleWatch
-			_, err := UnpackContents(bytes.NewReader(archive), home, "d", io.Discard, &watch, &Backups{Dir: t.TempDir()})
+			_, err := UnpackContents(bytes.NewReader(archive), home, "d", io.Discard, &watch, &Backups{Dir: t.TempDir()}, &DownloadTimes{})
 			if warnings := watch.Warnings(t.Context()); err != nil || tt.exposes != strings.Contains(fmt.Sprint(warnings), "mine.csv") || !tt.exposes && warnings != nil {
 				t.Errorf("error %v, warnings %v", err, warnings)
 			}

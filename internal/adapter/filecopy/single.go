@@ -30,10 +30,11 @@ func (s Sync) PullFile(ctx context.Context, d *Download, dest *Local) (*Report, 
 		received := c.from.version()
 		p.intend(c, received)
 		_ = p.record.save(ctx) // finish tries again, and warns
+		replaced := modified(dest.Path)
 		if err := dest.save(ctx, c.mode(), c.to != nil, s.Backups, d.CopyTo); err != nil {
 			return nil, err
 		}
-		dest.setDownloadTime(c.from.modified)
+		dest.setDownloadTime(c.from.modified, replaced)
 		p.record.agree(".", received)
 	}
 	return p.finish(ctx, there), nil

@@ -19,14 +19,14 @@ import (
 // directory parent. It creates symlinks but never writes through one, and
 // replaces a file only with a complete one. Modes are subject to the umask. The
 // files' content is also written to progress.
-func Unpack(r io.Reader, parent, name string, progress io.Writer, watch *RuleWatch, backups *Backups) error {
-	return (&unpacker{top: name, watch: watch, backups: backups}).all(r, parent, progress)
+func Unpack(r io.Reader, parent, name string, progress io.Writer, watch *RuleWatch, backups *Backups, times *DownloadTimes) error {
+	return (&unpacker{top: name, watch: watch, backups: backups, times: times}).all(r, parent, progress)
 }
 
 // UnpackContents is Unpack for an archive of a directory's contents as tar writes it. It
 // also makes hard links, and returns an error for each device or pipe that it skipped.
-func UnpackContents(r io.Reader, parent, name string, progress io.Writer, watch *RuleWatch, backups *Backups) (skipped []error, _ error) {
-	u := &unpacker{top: name, watch: watch, backups: backups, files: map[string]bool{}}
+func UnpackContents(r io.Reader, parent, name string, progress io.Writer, watch *RuleWatch, backups *Backups, times *DownloadTimes) (skipped []error, _ error) {
+	u := &unpacker{top: name, watch: watch, backups: backups, times: times, files: map[string]bool{}}
 	err := u.all(r, parent, progress)
 	return u.skipped, err
 }
@@ -41,7 +41,7 @@ func (u *unpacker) all(r io.Reader, parent string, progress io.Writer) (err erro
 			return fmt.Errorf("%s: %w", filepath.Join(parent, u.top), err)
 		}
 	}
-	defer func() { setDownloadTimes(parent, u.top, u.written) }()
+	defer func() { u.times.add(parent, u.top, u.written) }()
 	u.watch.top = filepath.Join(parent, u.top)
 	archive := tar.NewReader(r)
 	for {
@@ -64,6 +64,7 @@ type unpacker struct {
 	top     string
 	watch   *RuleWatch
 	backups *Backups
+	times   *DownloadTimes
 	// dirs are the archive's names that are known to be real directories.
 	dirs map[string]bool
 	// restricted are new directories that get their mode once they are filled.

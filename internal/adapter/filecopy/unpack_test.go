@@ -28,7 +28,7 @@ func unpackBesideVictim(t *testing.T, link, target, dir, file string) error {
 			return err
 		}
 	}
-	err := Unpack(&data, parent, "out", io.Discard, &RuleWatch{}, &Backups{Dir: t.TempDir()})
+	err := Unpack(&data, parent, "out", io.Discard, &RuleWatch{}, &Backups{Dir: t.TempDir()}, &DownloadTimes{})
 	content, _ := os.ReadFile(parent + "/victim/f")
 	beside, _ := os.ReadDir(parent)
 	inside, _ := os.ReadDir(parent + "/victim")
@@ -83,7 +83,7 @@ func TestUnpackContents(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	skipped, err := UnpackContents(&data, parent, "out", io.Discard, &RuleWatch{}, &Backups{Dir: t.TempDir()})
+	skipped, err := UnpackContents(&data, parent, "out", io.Discard, &RuleWatch{}, &Backups{Dir: t.TempDir()}, &DownloadTimes{})
 	entries, _ := os.ReadDir(parent + "/out")
 	if content, _ := os.ReadFile(parent + "/victim"); err == nil || len(skipped) != 3 || len(entries) != 3 || string(content) != "mine" {
 		t.Errorf("error %v, skipped %v, entries %v, victim %q", err, skipped, entries, content)

@@ -116,45 +116,35 @@ func write(t *testing.T, file, text string) {
 	}
 }
 
-func TestOnlyFilesWhoseTimeHidesNoBuildAreRenewable(t *testing.T) {
+func TestAnOutdatedTargetIsNotRenewable(t *testing.T) {
 	dir := t.TempDir()
-	write(t, dir+"/Makefile", "res/out site: in\n")
-	write(t, dir+"/other/analysis.mk", "table: in\n")
-	write(t, dir+"/large/Makefile", strings.Repeat("\n", maxText+1))
+	write(t, dir+"/Makefile", "outdated: own; true\ncurrent: older copied; true\nlinked: link; true\nlisted: data; true\nadded: more; true\n")
 	write(t, dir+"/pipe/in", "")
-	if err := syscall.Mkfifo(dir+"/pipe/Makefile", 0o644); err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range []string{"flow/Snakefile", "layout/workflow/Snakefile", "quiet/Snakefile", "quiet/.snakemake/log", "quiet/copied"} {
-		write(t, filepath.Join(dir, file), "")
-	}
-	age := func(file string, seconds int64) {
-		if err := os.Chtimes(filepath.Join(dir, file), time.Time{}, time.Unix(seconds, 0)); err != nil {
+	for _, err := range []error{syscall.Mkfifo(dir+"/pipe/Makefile", 0o644), os.Symlink("copied", dir+"/link")} {
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	age("quiet/Snakefile", 1)
-	// Each group is asked for separately, so that the large Makefile does not use up the others' limit.
-	for candidates, want := range map[string]string{
-		"in res/out res/in site/page":          "in res/in",
-		"other/in other/table other/sub/table": "other/in",
-		"flow/deep/in layout/in quiet/in":      "quiet/in",
-		"large/in":                             "",
-		"pipe/in":                              "",
-	} {
-		var files []filetime.File
-		for name := range strings.FieldsSeq(candidates) {
+	files := func(seconds int64, names string) (all []filetime.File) {
+		for name := range strings.FieldsSeq(names) {
 			write(t, filepath.Join(dir, name), "")
-			age(name, 2)
-			files = append(files, filetime.File{Path: name})
+			if err := os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Unix(seconds, 0)); err != nil {
+				t.Fatal(err)
+			}
+			all = append(all, filetime.File{Path: name})
 		}
-		var got []string
-		for _, f := range Renewable(dir, files, []filetime.File{{Path: "quiet/copied"}}) {
-			got = append(got, f.Path)
-		}
-		if strings.Join(got, " ") != want {
-			t.Errorf("of %s: got %q, want %q", candidates, got, want)
-		}
+		return all
+	}
+	files(1, "older data/older")
+	candidates := files(2, "outdated current linked listed added source pipe/in")
+	files(3, "own more/own")
+	copied := files(3, "copied data/sub/copied more/copied")
+	var got []string
+	for _, f := range (Destination{Dir: dir}).Renewable(candidates, copied) {
+		got = append(got, f.Path)
+	}
+	if want := "current linked listed source pipe/in"; strings.Join(got, " ") != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -61,8 +61,10 @@ func (a *app) getArtifact(ctx context.Context, c *client.Client, sel *skerryv1.A
 	archive := instanceio.Pipe(download)
 	defer func() { _ = archive.Close() }()
 	var watch filecopy.RuleWatch
+	var times filecopy.DownloadTimes
 	parent, name := filepath.Split(filepath.Clean(local))
-	err = filecopy.Unpack(archive, cmp.Or(parent, "."), name, io.Discard, &watch, backups)
+	err = filecopy.Unpack(archive, cmp.Or(parent, "."), name, io.Discard, &watch, backups, &times)
+	times.Finish()
 	a.warnAll(watch.Warnings(ctx))
 	return v, err
 }

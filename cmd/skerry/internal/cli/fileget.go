@@ -28,6 +28,7 @@ type getter struct {
 	recursive bool
 	sensitive bool
 	live      *bool
+	times     filecopy.DownloadTimes
 	failures  []error
 }
 
@@ -56,6 +57,7 @@ func (g *getter) run(ctx context.Context, args []string) error {
 	if len(sources) > 1 && !isLocalDir(dest) && !strings.HasSuffix(dest, "/") {
 		return notADirectory(dest)
 	}
+	defer g.times.Finish()
 	for _, source := range sources {
 		err := g.get(ctx, source, dest, len(sources) > 1)
 		if problem.Of(err).GetReason() == problem.NotAFile && !g.recursive {
@@ -102,13 +104,12 @@ func (g *getter) get(ctx context.Context, source, dest string, several bool) err
 	backups := g.app.newBackups()
 	if isTree {
 		g.failures = append(g.failures, skippedEntries(d.Archive)...)
-		err = filecopy.Unpack(d, cmp.Or(parent, "."), name, shown, &watch, backups)
+		err = filecopy.Unpack(d, cmp.Or(parent, "."), name, shown, &watch, backups, &g.times)
 	} else {
 		watch.Note(parent + name)
-		err = saveDownload(d, cmp.Or(parent, "./"), name, shown, backups)
-		if err == nil {
-			filecopy.SetDownloadTime(parent+name, d.Info.Mtime.AsTime())
-		}
+		err = g.times.Write(parent+name, d.Info.Mtime.AsTime(), func() error {
+			return saveDownload(d, cmp.Or(parent, "./"), name, shown, backups)
+		})
 	}
 	shown.clear()
 	g.app.noteBackups(backups.Finish())

@@ -66,6 +66,7 @@ func instanceLs(a *app) *cobra.Command {
 type instanceCopier struct {
 	app      *app
 	files    instanceio.Files
+	times    filecopy.DownloadTimes
 	failures []error
 }
 
@@ -97,6 +98,7 @@ func (p *instanceCopier) run(ctx context.Context, args []string) error {
 			return errors.New("either the sources or the destination must be in an instance, written as ID:PATH")
 		}
 	}
+	defer p.times.Finish()
 	for _, source := range sources {
 		from, name := instancePath(source)
 		copyOne := p.put
@@ -197,7 +199,7 @@ func (p *instanceCopier) get(ctx context.Context, source, dest string, several b
 	shown := p.app.progress(source, 0)
 	defer shown.clear()
 	if isDir {
-		skipped, err := filecopy.UnpackContents(content, parent, name, shown, &watch, backups)
+		skipped, err := filecopy.UnpackContents(content, parent, name, shown, &watch, backups, &p.times)
 		p.failures = append(p.failures, skipped...)
 		return err
 	}
@@ -205,12 +207,10 @@ func (p *instanceCopier) get(ctx context.Context, source, dest string, several b
 		return fmt.Errorf("%s is a device or pipe; copy to - and redirect the output", dest)
 	}
 	watch.Note(dest)
-	err = backups.Write(dest, fs.FileMode(info.GetMode()&0o755), func(f *os.File) error {
-		_, err := io.Copy(io.MultiWriter(f, shown), content)
-		return err
+	return p.times.Write(dest, info.GetModified().AsTime(), func() error {
+		return backups.Write(dest, fs.FileMode(info.GetMode()&0o755), func(f *os.File) error {
+			_, err := io.Copy(io.MultiWriter(f, shown), content)
+			return err
+		})
 	})
-	if err == nil {
-		filecopy.SetDownloadTime(dest, info.GetModified().AsTime())
-	}
-	return err
 }
