@@ -97,13 +97,15 @@ func (o otherFiles) resolve(file string) string {
 // newestIn stands for the time of a directory that the copy has written to: that of its newest file on either side.
 // If the directory is too large, it returns the current time.
 func (o otherFiles) newestIn(dir string) time.Time {
-	newest, searched := o.newestChanged[dir], 0
+	newest := o.newestChanged[dir]
+	searched := 0
 	for _, name := range o.confined.Names(dir) {
 		file := path.Join(dir, name)
 		if o.dest.Includes(file) {
 			continue
 		}
-		if searched++; searched > maxOutputSearch {
+		searched++
+		if searched > maxOutputSearch {
 			return time.Now()
 		}
 		info, err := o.confined.Root.Lstat(file)
