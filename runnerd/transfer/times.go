@@ -55,8 +55,8 @@ func (t *fileTimes) keepOutdated(w *workspace.Workspace, originals []filetime.Fi
 	makefile.Destination{Dir: w.Tree(), Includes: func(file string) bool { return t.included[file] }}.KeepOutdated(placed)
 }
 
-// renewUnchanged gives new times to the unchanged files that must stay newer than the transfer's outputs.
+// renewUnchanged gives new times to the unchanged files that must stay newer than the changed ones.
 func (t *fileTimes) renewUnchanged(w *workspace.Workspace) {
 	dest := makefile.Destination{Dir: w.Tree()}
-	t.schedule.Touch(w.Tree(), dest.Renewable(dest.Overtaken(t.files), t.files))
+	t.schedule.Touch(w.Tree(), dest.Renewable(filetime.Overtaken(t.files), t.files))
 }

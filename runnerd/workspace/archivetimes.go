@@ -44,7 +44,7 @@ func (im *Import) placeWithTimes(ctx context.Context, overwrite bool) ([]error, 
 	// A file that was refused may be a newer source of the unchanged ones.
 	if refused := slices.ContainsFunc(errs, func(err error) bool { return err != nil }); !refused {
 		schedule.Touch(im.w.Tree(), touched)
-		schedule.Touch(im.w.Tree(), dest.Renewable(dest.Overtaken(files), files))
+		schedule.Touch(im.w.Tree(), dest.Renewable(filetime.Overtaken(files), files))
 	}
 	dest.KeepOutdated(im.placed(files))
 	return errs, nil

@@ -33,7 +33,7 @@ func (w *Workspace) renewRestored(ctx context.Context, snapshot cas.Digest, p st
 		return err
 	}
 	dest := makefile.Destination{Dir: w.Tree()}
-	equal := dest.Renewable(slices.Concat(retimed, dest.Overtaken(files)), files)
+	equal := dest.Renewable(slices.Concat(retimed, filetime.Overtaken(files)), files)
 	changed := slices.DeleteFunc(slices.Clone(files), func(f filetime.File) bool { return !f.Changed })
 	renewed := slices.Concat(changed, equal)
 	filetime.NewSchedule(renewed).Touch(w.Tree(), renewed)
@@ -43,10 +43,8 @@ func (w *Workspace) renewRestored(ctx context.Context, snapshot cas.Digest, p st
 	dest.KeepOutdated(files)
 	oldest := slices.MinFunc(changed, func(a, b filetime.File) int { return a.Time.Compare(b.Time) })
 	sources, err := w.changedSources(ctx, head, snapshot, p, oldest)
-	if len(sources) > 0 && len(dest.PossibleOutputs(changed, sources)) > 0 {
-		sources = dest.Renewable(sources, files)
-		filetime.NewSchedule(sources).Touch(w.Tree(), sources)
-	}
+	sources = dest.Renewable(dest.PossibleSources(sources, changed), files)
+	filetime.NewSchedule(sources).Touch(w.Tree(), sources)
 	return err
 }
 

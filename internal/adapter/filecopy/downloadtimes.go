@@ -67,7 +67,7 @@ func (t *DownloadTimes) Finish() {
 	}
 	dest, files := t.inBuildDir()
 	renewable := map[string]bool{}
-	for _, f := range dest.Renewable(dest.Overtaken(files), files) {
+	for _, f := range dest.Renewable(filetime.Overtaken(files), files) {
 		renewable[f.Path] = true
 	}
 	var renewed []filetime.File

@@ -91,6 +91,7 @@ func (t *timing) addEntries() {
 
 // renewSources gives the changed sources the current time if the destination has built something since
 // they were written, or may be building now. It warns about the files that may be either sources or outputs.
+// A mere running command does not renew a source that arrives with newer outputs: make would build those again, over any hand edit.
 func (t *timing) renewSources(building bool) {
 	candidates := slices.DeleteFunc(slices.Clone(t.changed), func(s *step) bool {
 		isUnneededDir := s.from.isDir() && !t.project.needs(s.path)
@@ -100,16 +101,23 @@ func (t *timing) renewSources(building bool) {
 		return
 	}
 	dest := t.survey()
+	var newestArrivingOutput time.Time
 	for _, s := range t.changed {
+		if t.project.names(s.path) {
+			newestArrivingOutput = later(newestArrivingOutput, s.time)
+		}
 		if t.project.names(s.path) && t.project.mayNeed(s.path) {
 			dest.newestSource = later(dest.newestSource, s.time)
 		}
 	}
 	var missed []string
 	for _, s := range candidates {
+		isNewest := s.time.After(dest.newestOutput)
+		isBuilt := isNewest && !s.time.After(newestArrivingOutput)
+		mayRenew := t.project.isSource(s.path) || dest.cannotOutdate(s)
 		switch {
-		case !building && s.time.After(dest.newestOutput):
-		case t.project.isSource(s.path), dest.cannotOutdate(s):
+		case !building && isNewest:
+		case mayRenew && !isBuilt:
 			s.renews = true
 		case !s.from.isDir():
 			missed = append(missed, s.path)

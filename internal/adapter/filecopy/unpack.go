@@ -36,6 +36,8 @@ func (u *unpacker) all(r io.Reader, parent string, progress io.Writer) (err erro
 		return err
 	}
 	defer func() { err = errors.Join(err, u.restrictDirs(), u.root.Close()) }()
+	u.dirTimes = map[string]time.Time{}
+	defer u.keepDirTimes()
 	if u.dirs = map[string]bool{".": u.files != nil}; u.files != nil {
 		if err := u.mkdir(u.top, 0o777); err != nil {
 			return fmt.Errorf("%s: %w", filepath.Join(parent, u.top), err)
@@ -72,8 +74,17 @@ type unpacker struct {
 	// files are the names that a hard link may refer to. Only UnpackContents sets it.
 	files   map[string]bool
 	skipped []error
+	// dirTimes has the earlier times of the directories that existed, and have gained no name.
+	dirTimes map[string]time.Time
 	// written has the regular files, which get their times at the end.
 	written []filetime.File
+}
+
+// keepDirTimes undoes the effect of the temporary files. As with cp, only a new name makes a directory newer for make.
+func (u *unpacker) keepDirTimes() {
+	for dir, modified := range u.dirTimes {
+		_ = u.root.Chtimes(dir, time.Time{}, modified) // some file systems refuse it
+	}
 }
 
 func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
@@ -112,6 +123,8 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	var replaced time.Time
 	if info, err := u.root.Lstat(to); err == nil {
 		replaced = info.ModTime()
+	} else {
+		delete(u.dirTimes, path.Dir(to))
 	}
 	var changed bool
 	err := install(u.root, to, true, func(tmp string) error {
@@ -144,8 +157,13 @@ func (u *unpacker) mkdir(name string, mode fs.FileMode) error {
 		return err
 	case !info.IsDir():
 		return errors.New("exists and is not a directory; remove it or choose another destination")
-	case made == nil && mode&0o700 != 0o700:
+	case made != nil:
+		u.dirTimes[name] = info.ModTime()
+	case mode&0o700 != 0o700:
 		u.restricted = append(u.restricted, entry{name: name, mode: info.Mode() & mode})
+	}
+	if made == nil {
+		delete(u.dirTimes, path.Dir(name))
 	}
 	return nil
 }

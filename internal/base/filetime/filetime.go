@@ -81,7 +81,8 @@ func setTimes(dir string, files []File, newTime func(time.Time) time.Time) {
 	}
 }
 
-// Overtaken returns the unchanged files that are newer than a changed one at the source.
+// Overtaken returns the unchanged files that are newer than a changed one at the source. They need new times too,
+// or an outdated output would become newer than its source, and a current one older.
 func Overtaken(files []File) []File {
 	var oldest *File
 	for i, f := range files {

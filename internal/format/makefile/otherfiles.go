@@ -19,28 +19,30 @@ type otherFiles struct {
 	confined Dir
 	// realDir is the Destination's absolute path without symlinks.
 	realDir string
-	// written has the directories above the copied files. The copy may have changed their times.
-	written map[string]bool
-	// newestChanged has the latest original time of the changed files in each of those.
-	newestChanged map[string]time.Time
+	// written has the directories above the copied files, whose times the copy may have changed.
+	// Each has the latest original time of the changed files below it.
+	written map[string]time.Time
 }
 
 func (d Destination) otherFiles(root *os.Root, copied []filetime.File) otherFiles {
-	included, written := map[string]bool{}, map[string]bool{}
-	newestChanged := map[string]time.Time{}
+	included, written := map[string]bool{}, map[string]time.Time{}
 	for _, f := range copied {
 		included[f.Path] = true
-		if dir := path.Dir(f.Path); f.Changed && f.Time.After(newestChanged[dir]) {
-			newestChanged[dir] = f.Time
+		var changed time.Time
+		if f.Changed {
+			changed = f.Time
 		}
-		for dir := path.Dir(f.Path); !written[dir]; dir = path.Dir(dir) {
-			written[dir] = true
+		for dir := path.Dir(f.Path); ; dir = path.Dir(dir) {
+			if newest, known := written[dir]; known && !changed.After(newest) {
+				break
+			}
+			written[dir] = changed
 		}
 	}
 	if d.Includes == nil {
 		d.Includes = func(file string) bool { return included[file] }
 	}
-	return otherFiles{dest: d, confined: Dir{root}, realDir: realPath(d.Dir), written: written, newestChanged: newestChanged}
+	return otherFiles{dest: d, confined: Dir{root}, realDir: realPath(d.Dir), written: written}
 }
 
 // realPath returns an absolute path without symlinks, or nothing.
@@ -76,10 +78,11 @@ func (o otherFiles) Time(file string) time.Time {
 		return time.Time{}
 	}
 	resolved := o.resolve(file)
+	_, isWritten := o.written[resolved]
 	switch {
 	case o.dest.Includes(resolved):
 		return time.Time{}
-	case info.IsDir() && o.written[resolved]:
+	case info.IsDir() && isWritten:
 		return o.newestIn(resolved)
 	}
 	return info.ModTime()
@@ -97,7 +100,7 @@ func (o otherFiles) resolve(file string) string {
 // newestIn stands for the time of a directory that the copy has written to: that of its newest file on either side.
 // If the directory is too large, it returns the current time.
 func (o otherFiles) newestIn(dir string) time.Time {
-	newest := o.newestChanged[dir]
+	newest := o.written[dir]
 	searched := 0
 	for _, name := range o.confined.Names(dir) {
 		file := path.Join(dir, name)

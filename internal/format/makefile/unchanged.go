@@ -35,27 +35,22 @@ func (d Destination) Renewable(candidates, copied []filetime.File) []filetime.Fi
 	return slices.DeleteFunc(slices.Clone(candidates), func(f filetime.File) bool { return !newer[f.Path].IsZero() })
 }
 
-// Overtaken returns the unchanged files of a copy that are newer than a changed one which may be an output.
-// They need new times too, or an outdated output would become newer than its unchanged source.
-func (d Destination) Overtaken(copied []filetime.File) []filetime.File {
-	overtaken := filetime.Overtaken(copied)
-	if len(overtaken) == 0 {
+// PossibleSources returns the candidates whose renewal may cause a rebuild of one of some files, and hides no other build.
+// That leaves none if no rule builds those files. Without a build file, all remain.
+func (d Destination) PossibleSources(candidates, files []filetime.File) []filetime.File {
+	if len(candidates) == 0 {
 		return nil
 	}
-	changed := slices.DeleteFunc(slices.Clone(copied), func(f filetime.File) bool { return !f.Changed })
-	return filetime.Overtaken(slices.Concat(d.PossibleOutputs(changed, overtaken), overtaken))
-}
-
-// PossibleOutputs returns those files that may be built from the sources. Without a build file, nothing rules that out.
-func (d Destination) PossibleOutputs(files, sources []filetime.File) []filetime.File {
 	root, err := os.OpenRoot(d.Dir)
 	if err != nil {
-		return files
+		return candidates
 	}
 	defer func() { _ = root.Close() }()
-	targets := Dir{root}.TargetsAbove(slices.Concat(files, sources))
-	if targets.IsEmpty() {
-		return files
+	targets := Dir{root}.TargetsAbove(slices.Concat(candidates, files))
+	mayBeBuilt := slices.ContainsFunc(files, func(f filetime.File) bool { return targets.Match(f.Path) })
+	if !mayBeBuilt && !targets.IsEmpty() {
+		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(files), func(f filetime.File) bool { return !targets.Match(f.Path) })
+	// Renewable cannot tell whether a target with a computed prerequisite is outdated.
+	return slices.DeleteFunc(slices.Clone(candidates), func(f filetime.File) bool { return targets.NeedsUnknown() && targets.Names(f.Path) })
 }
