@@ -35,9 +35,21 @@ import (
 //	setout NAME              keep the last stdout, without its newline
 func TestScripts(t *testing.T) {
 	t.Parallel()
+	runScripts(t, "testdata/script")
+}
+
+// Completion and the warning about an empty setting wait only two or three seconds for the cluster.
+//
+//skerry:test exempt=restarted: a restart can outlast the short timeouts of its calls
+func TestScriptsWithShortTimeouts(t *testing.T) {
+	t.Parallel()
+	runScripts(t, "testdata/script/shorttimeouts")
+}
+
+func runScripts(t *testing.T, dir string) {
 	d := devtest.New(t)
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata/script",
+		Dir: dir,
 		Setup: func(env *testscript.Env) error {
 			env.Values[testKey{}] = t
 			return scriptSetup(d, env)
