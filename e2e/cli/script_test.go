@@ -39,8 +39,9 @@ func TestScripts(t *testing.T) {
 }
 
 // Completion and the warning about an empty setting wait only two or three seconds for the cluster.
+// The leader takes a second to log that a caller has seen a command's end, and a restart in that second repeats the notice.
 //
-//skerry:test exempt=restarted: a restart can outlast the short timeouts of its calls
+//skerry:test exempt=restarted: its scripts depend on timeouts of a few seconds, which a restart can outlast
 func TestScriptsWithShortTimeouts(t *testing.T) {
 	t.Parallel()
 	runScripts(t, "testdata/script/shorttimeouts")
