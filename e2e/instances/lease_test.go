@@ -72,6 +72,7 @@ func awaitQueued(x devtest.Machine, n int) {
 	})
 }
 
+//skerry:test exempt=restarted: it chooses when the daemon is killed, and a restart can outlast its wait of one second for a chip
 func TestI8LeasesThroughKills(t *testing.T) {
 	t.Parallel()
 	d, _ := devtest.NewNPUs(t, "1")
