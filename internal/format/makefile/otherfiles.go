@@ -22,6 +22,8 @@ type otherFiles struct {
 	// written has the directories above the copied files, whose times the copy may have changed.
 	// Each has the latest original time of the changed files below it.
 	written map[string]time.Time
+	// listed has the results of newestIn, because any number of symlinks can lead to one directory.
+	listed map[string]time.Time
 }
 
 func (d Destination) otherFiles(root *os.Root, copied []filetime.File) otherFiles {
@@ -42,7 +44,7 @@ func (d Destination) otherFiles(root *os.Root, copied []filetime.File) otherFile
 	if d.Includes == nil {
 		d.Includes = func(file string) bool { return included[file] }
 	}
-	return otherFiles{dest: d, confined: Dir{root}, realDir: realPath(d.Dir), written: written}
+	return otherFiles{dest: d, confined: Dir{root}, realDir: realPath(d.Dir), written: written, listed: map[string]time.Time{}}
 }
 
 // realPath returns an absolute path without symlinks, or nothing.
@@ -83,7 +85,10 @@ func (o otherFiles) Time(file string) time.Time {
 	case o.dest.Includes(resolved):
 		return time.Time{}
 	case info.IsDir() && isWritten:
-		return o.newestIn(resolved)
+		if _, known := o.listed[resolved]; !known {
+			o.listed[resolved] = o.newestIn(resolved)
+		}
+		return o.listed[resolved]
 	}
 	return info.ModTime()
 }
