@@ -1,10 +1,17 @@
 package sandbox
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
+	"strconv"
+	"strings"
 	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/supervisor"
@@ -60,6 +67,78 @@ func TestI10ConcurrentCommandsKeepTheirOOMScore(t *testing.T) {
 	for _, command := range commands {
 		if r := command.end(t); r.stdout != "1000\n" {
 			t.Errorf("%q: %+v", r.stdout, r.Exit)
+		}
+	}
+}
+
+// onOneCPU starts an instance in which a new command often runs before init does: init shares
+// one CPU with its commands, and does not preempt them when it wakes.
+func onOneCPU(t *testing.T) machine {
+	t.Helper()
+	cpus, err := NewProcessors()
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := newMachine(t, nil)
+	status, err := m.Status(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", status.LeaderPID))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var one unix.CPUSet
+	one.Set(cpus.allowed[0])
+	for _, thread := range threads {
+		id, _ := strconv.Atoi(thread.Name())
+		batch := &unix.SchedAttr{Policy: unix.SCHED_BATCH, Flags: unix.SCHED_FLAG_RESET_ON_FORK}
+		if err := errors.Join(unix.SchedSetaffinity(id, &one), unix.SchedSetAttr(id, batch, 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return m
+}
+
+// Otherwise, a command that fills the memory at once can end its instance.
+//
+//skerry:test slow
+func TestI10InitHasItsOwnOOMScoreWhenACommandRuns(t *testing.T) {
+	m := onOneCPU(t)
+	const script = "read init </proc/1/oom_score_adj; read own </proc/self/oom_score_adj; echo $((init < own)) $own"
+	for range 200 {
+		m.expect(t, "", script, "1 1000\n")
+	}
+	for range 50 { // these get a copy of init's memory
+		m.expect(t, "app", script, "1 1000\n")
+	}
+}
+
+//skerry:test slow
+func TestACommandThatStartsDuringAPauseDoesNotRun(t *testing.T) {
+	m := onOneCPU(t)
+	earlier := m.launch(t, "sleep 1000", nil)
+	m.await(t, "("+sleepers+") | grep 1000")
+	if err := m.Pause(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var commands []*begun
+	for range 30 {
+		commands = append(commands, m.launch(t, "echo $EPOCHREALTIME", nil))
+	}
+	m.awaitChildren(t, "^[^Z]{31}$")
+	// Until their exec, the new commands have copies of init's descriptors.
+	if err := earlier.Cancel(t.Context(), "enough"); err != nil || earlier.end(t).Kind != supervisor.KindCancelled {
+		t.Errorf("a paused command was not cancelled: %v", err)
+	}
+	resumed := float64(time.Now().UnixMicro()) / 1e6
+	if err := m.Resume(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range commands {
+		r := command.end(t)
+		if ran, err := strconv.ParseFloat(strings.TrimSpace(r.stdout), 64); err != nil || ran < resumed {
+			t.Errorf("it ran at %q, and the pause ended at %f: %+v", r.stdout, resumed, r.Exit)
 		}
 	}
 }

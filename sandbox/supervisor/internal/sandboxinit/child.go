@@ -92,6 +92,9 @@ func becomeLeader(p *leaderPlan) {
 			giveUp(p, stageHandshake, errno)
 		}
 	}
+	if errno = p.gate.pass(); errno != 0 {
+		giveUp(p, stageHandshake, errno)
+	}
 	syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&p.noMask)), 0, 8, 0, 0)
 	if p.image != nil {
 		stage, errno := execImage(p)

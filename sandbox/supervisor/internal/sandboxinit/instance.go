@@ -177,7 +177,8 @@ func errStopping() error {
 	return refusal(exitcause.InstanceStopped, errors.New("the instance is stopping"))
 }
 
-// fork starts a leader, and returns where its end will be reported.
+// fork starts a leader, and returns where its end will be reported. Its program runs only after
+// init has its own score again, and not during a pause.
 func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err error) {
 	in.freezer.mu.Lock()
 	defer in.freezer.mu.Unlock()
@@ -191,20 +192,23 @@ func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err er
 	if in.aliases.config.Owner == nil { // otherwise the ids that the leader sets are translated
 		plan.borrowMemory()
 	}
-	in.score.raiseDuring(in.defaults.OOMScores, func() {
-		pid, err = plan.start()
-		if err == nil && plan.loan != nil {
-			plan.awaitOwnMemory()
-		}
-	})
+	plan.gate, err = newGate()
+	if err != nil {
+		return 0, nil, err
+	}
+	in.score.raiseDuring(in.defaults.OOMScores, func() { pid, err = plan.start() })
+	if err == nil && in.freezer.paused {
+		in.freezer.stop(pid)
+	}
+	plan.gate.open()
 	if plan.loan != nil && plan.loan.parent != 0 {
 		in.borrowers[plan.loan.parent] = plan
 	}
 	if err != nil {
 		return 0, nil, err
 	}
-	if in.freezer.paused {
-		in.freezer.stop(pid)
+	if plan.loan != nil {
+		plan.awaitOwnMemory()
 	}
 	waiter := make(chan ending, 1)
 	in.leaders[pid] = waiter

@@ -54,6 +54,7 @@ type leaderPlan struct {
 	newProc   *procPlan // set if it is process 1 of nest
 	ownParent bool
 	loan      *loan // nil: the child has a copy of init's memory
+	gate      gate
 	// reportsPlace makes init wait for the leader's own id, and for the mounts of newProc.
 	reportsPlace bool
 	ownPID       int // its id as it sees it, once it has started; in a nest only with reportsPlace

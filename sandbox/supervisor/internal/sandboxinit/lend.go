@@ -32,7 +32,8 @@ func (p *leaderPlan) borrowMemory() {
 }
 
 // awaitOwnMemory returns when the leader's exec has succeeded or failed, or if that is slow.
-// Linux copies a change of init's oom_score_adj to a leader that is just leaving init's memory.
+// Linux copies a change of init's oom_score_adj to a leader that is just leaving init's memory, so
+// the next start must wait. A leader at its gate is still in its vfork, which exempts it.
 func (p *leaderPlan) awaitOwnMemory() {
 	const patience = 100 // milliseconds
 	fds := []unix.PollFd{{Fd: int32(p.reports), Events: unix.POLLIN}}
