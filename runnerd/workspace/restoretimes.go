@@ -36,33 +36,43 @@ func (w *Workspace) renewRestored(ctx context.Context, snapshot cas.Digest, p st
 	equal := dest.Renewable(slices.Concat(retimed, filetime.Overtaken(files)), files)
 	changed := slices.DeleteFunc(slices.Clone(files), func(f filetime.File) bool { return !f.Changed })
 	renewed := slices.Concat(changed, equal)
-	filetime.NewSchedule(renewed).Touch(w.Tree(), renewed)
-	if len(changed) == 0 {
+	final, others := dest.Outputs(changed)
+	// No other output can miss the content of final ones, so their old times are safe, and nothing outside p has to change.
+	if len(final) == len(renewed) {
 		return nil
 	}
+	filetime.NewSchedule(renewed).Touch(w.Tree(), renewed)
 	dest.KeepOutdated(files)
-	oldest := slices.MinFunc(changed, func(a, b filetime.File) int { return a.Time.Compare(b.Time) })
-	sources, err := w.changedSources(ctx, head, snapshot, p, oldest)
-	sources = dest.Renewable(dest.PossibleSources(sources, changed), files)
+	outputs := slices.Concat(final, others)
+	if len(outputs) == 0 {
+		return nil
+	}
+	oldest := slices.MinFunc(outputs, func(a, b filetime.File) int { return a.Time.Compare(b.Time) })
+	sources, rest, err := w.changedSources(ctx, head, snapshot, p, oldest)
+	sources = dest.Renewable(sources, files)
+	sources = append(sources, dest.NotBuiltFrom(rest, sources)...)
 	filetime.NewSchedule(sources).Touch(w.Tree(), sources)
 	return err
 }
 
 // changedSources returns the files outside p that have changed since the snapshot, and are older than a
 // restored file both there and in the head. They may be its sources, but are hardly its outputs.
-func (w *Workspace) changedSources(ctx context.Context, head *treeView, snapshot cas.Digest, p string, restored filetime.File) (sources []filetime.File, _ error) {
+// rest has the other changed or added files.
+func (w *Workspace) changedSources(ctx context.Context, head *treeView, snapshot cas.Digest, p string, restored filetime.File) (sources, rest []filetime.File, _ error) {
 	replaced, existed := head.entry(restored.Path)
 	err := w.manager.store.Diff(ctx, snapshot, head.tree, func(c cas.Change) error {
 		inside := c.Path == p || strings.HasPrefix(c.Path, p+"/")
-		if inside || c.Kind != cas.Modified || c.New.Type != cas.TypeFile {
+		if inside || c.Kind == cas.Deleted || c.New.Type != cas.TypeFile {
 			return nil
 		}
-		wasOlder := !c.Old.MTime.After(restored.Time)
+		wasOlder := c.Kind == cas.Modified && !c.Old.MTime.After(restored.Time)
 		isOlder := !existed || !c.New.MTime.After(replaced.MTime)
-		if wasOlder && isOlder {
-			sources = append(sources, filetime.File{Path: c.Path, Time: c.New.MTime})
+		if file := (filetime.File{Path: c.Path, Time: c.New.MTime}); wasOlder && isOlder {
+			sources = append(sources, file)
+		} else {
+			rest = append(rest, file)
 		}
 		return nil
 	})
-	return sources, err
+	return sources, rest, err
 }

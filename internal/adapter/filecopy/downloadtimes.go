@@ -34,10 +34,8 @@ func (t *DownloadTimes) Write(file string, original time.Time, write func() erro
 // addFile takes the time of the file that the download has replaced. Equal content has kept that time.
 func (t *DownloadTimes) addFile(file string, original, replaced time.Time) {
 	parent, name := filepath.Split(file)
-	f := filetime.File{Path: name, Time: original, Changed: !modified(file).Equal(replaced), Replaced: replaced}
-	if !f.Changed && replaced.Before(original) { // it was touched at the source
-		filetime.Set(parent+".", []filetime.File{f})
-	}
+	isTouched := replaced.Before(original)
+	f := filetime.File{Path: name, Time: original, Changed: isTouched || !modified(file).Equal(replaced), Replaced: replaced}
 	t.add(parent+".", name, []filetime.File{f})
 }
 
@@ -66,15 +64,16 @@ func (t *DownloadTimes) Finish() {
 		return
 	}
 	dest, files := t.inBuildDir()
-	renewable := map[string]bool{}
-	for _, f := range dest.Renewable(filetime.Overtaken(files), files) {
-		renewable[f.Path] = true
+	usedDirs := dest.UsedDirs(files)
+	written := map[string]filetime.File{} // by the path in dest
+	for i, f := range files {
+		written[f.Path] = t.written[i]
 	}
+	files = slices.DeleteFunc(files, func(f filetime.File) bool { return f.IsDir && !usedDirs[f.Path] })
+	changed := slices.DeleteFunc(slices.Clone(files), func(f filetime.File) bool { return !f.Changed })
 	var renewed []filetime.File
-	for i, f := range t.written {
-		if f.Changed || renewable[files[i].Path] {
-			renewed = append(renewed, f)
-		}
+	for _, f := range slices.Concat(changed, dest.Renewable(filetime.Overtaken(files), files)) {
+		renewed = append(renewed, written[f.Path])
 	}
 	filetime.NewSchedule(renewed).Touch(t.parent, renewed)
 	dest.KeepOutdated(files)
@@ -88,7 +87,7 @@ func (t *DownloadTimes) inBuildDir() (makefile.Destination, []filetime.File) {
 	}
 	copied, err := filepath.Abs(filepath.Join(t.parent, top))
 	if err != nil {
-		return makefile.Destination{Dir: t.parent, Unconfined: true}, t.written
+		return makefile.Destination{Dir: t.parent, Unconfined: true}, slices.Clone(t.written)
 	}
 	home, _ := os.UserHomeDir() // without one, the search ends at the root
 	dir := outermostBuildDir(copied, home)

@@ -21,6 +21,8 @@ type timing struct {
 	changed []*step
 	// shared has the equal files and the directories of both sides.
 	shared []*step
+	// outdated has the outputs that the source has built without a change of the destination.
+	outdated map[string]bool
 	// survey walks the destination on its first call.
 	survey func() destTimes
 }
@@ -35,17 +37,21 @@ func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 	project := p.openProject(ctx, local, there)
 	defer project.close()
 	p.hasBuildFiles = !project.targets.IsEmpty()
-	t := timing{planner: p, project: project, rewritten: map[string]bool{}}
+	t := timing{planner: p, project: project, rewritten: map[string]bool{}, outdated: map[string]bool{}}
 	t.survey = sync.OnceValue(func() destTimes { return project.survey(ctx) })
 	for _, s := range slices.Concat(p.deletions, p.copies) {
 		t.rewritten[path.Dir(s.path)] = true
 	}
 	t.addEntries()
-	t.renewSources(p.upload && len(there.running) > 0)
+	building := p.upload && len(there.running) > 0
+	t.renewSources(building)
 	t.alignShared()
 	t.outdateOutputs()
+	if !building { // a running command may still edit a prerequisite
+		t.carryOutputs()
+	}
 	for _, s := range t.shared {
-		if s.to == nil || t.rewritten[s.path] || !s.time.Equal(s.to.modified) {
+		if s.to == nil || s.renews || t.rewritten[s.path] || !s.time.Equal(s.to.modified) {
 			p.touches = append(p.touches, *s)
 		}
 	}
@@ -91,7 +97,7 @@ func (t *timing) addEntries() {
 
 // renewSources gives the changed sources the current time if the destination has built something since
 // they were written, or may be building now. It warns about the files that may be either sources or outputs.
-// A mere running command does not renew a source that arrives with newer outputs: make would build those again, over any hand edit.
+// While a command runs, it also warns about a source that arrives with newer outputs. make would build those again, over any hand edit.
 func (t *timing) renewSources(building bool) {
 	candidates := slices.DeleteFunc(slices.Clone(t.changed), func(s *step) bool {
 		isUnneededDir := s.from.isDir() && !t.project.needs(s.path)
@@ -102,10 +108,10 @@ func (t *timing) renewSources(building bool) {
 	}
 	dest := t.survey()
 	var newestArrivingOutput time.Time
+	for _, s := range t.arrivingOutputs() {
+		newestArrivingOutput = later(newestArrivingOutput, s.from.modified)
+	}
 	for _, s := range t.changed {
-		if t.project.names(s.path) {
-			newestArrivingOutput = later(newestArrivingOutput, s.time)
-		}
 		if t.project.names(s.path) && t.project.mayNeed(s.path) {
 			dest.newestSource = later(dest.newestSource, s.time)
 		}
@@ -113,7 +119,7 @@ func (t *timing) renewSources(building bool) {
 	var missed []string
 	for _, s := range candidates {
 		isNewest := s.time.After(dest.newestOutput)
-		isBuilt := isNewest && !s.time.After(newestArrivingOutput)
+		isBuilt := building && !s.time.After(newestArrivingOutput)
 		mayRenew := t.project.isSource(s.path) || dest.cannotOutdate(s)
 		switch {
 		case !building && isNewest:
@@ -220,6 +226,7 @@ func (t *timing) outdateOutputs() {
 			s := outputs[file]
 			delete(outputs, file)
 			original := s.time
+			t.outdated[s.path] = true
 			t.outdate(s, prerequisite)
 			if other, found := newTimes[original.UnixNano()]; !found || s.time.Before(other) {
 				newTimes[original.UnixNano()] = s.time

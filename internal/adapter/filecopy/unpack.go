@@ -37,13 +37,15 @@ func (u *unpacker) all(r io.Reader, parent string, progress io.Writer) (err erro
 	}
 	defer func() { err = errors.Join(err, u.restrictDirs(), u.root.Close()) }()
 	u.dirTimes = map[string]time.Time{}
-	defer u.keepDirTimes()
 	if u.dirs = map[string]bool{".": u.files != nil}; u.files != nil {
 		if err := u.mkdir(u.top, 0o777); err != nil {
 			return fmt.Errorf("%s: %w", filepath.Join(parent, u.top), err)
 		}
 	}
-	defer func() { u.times.add(parent, u.top, u.written) }()
+	defer func() {
+		u.finishDirs()
+		u.times.add(parent, u.top, u.written)
+	}()
 	u.watch.top = filepath.Join(parent, u.top)
 	archive := tar.NewReader(r)
 	for {
@@ -76,14 +78,23 @@ type unpacker struct {
 	skipped []error
 	// dirTimes has the earlier times of the directories that existed, and have gained no name.
 	dirTimes map[string]time.Time
-	// written has the regular files, which get their times at the end.
+	// copiedDirs has the directories of the archive.
+	copiedDirs []filetime.File
+	// written has the regular files, and at the end the directories. They then get their times.
 	written []filetime.File
 }
 
-// keepDirTimes undoes the effect of the temporary files. As with cp, only a new name makes a directory newer for make.
-func (u *unpacker) keepDirTimes() {
+// finishDirs undoes the effect of the temporary files on the directories' times, and adds the directories to written.
+// As with cp, only a new name or a touch changes a directory for make.
+func (u *unpacker) finishDirs() {
 	for dir, modified := range u.dirTimes {
 		_ = u.root.Chtimes(dir, time.Time{}, modified) // some file systems refuse it
+	}
+	for _, dir := range u.copiedDirs {
+		earlier, isSame := u.dirTimes[dir.Path]
+		dir.Changed = !isSame || earlier.Before(dir.Time)
+		dir.Replaced = earlier
+		u.written = append(u.written, dir)
 	}
 }
 
@@ -101,6 +112,7 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	switch h.Typeflag {
 	case tar.TypeDir:
 		u.dirs[h.Name] = true
+		u.copiedDirs = append(u.copiedDirs, filetime.File{Path: to, Time: h.ModTime, IsDir: true})
 		return u.mkdir(to, mode)
 	case tar.TypeSymlink:
 		write = func(tmp string) error { return u.root.Symlink(h.Linkname, tmp) }

@@ -15,9 +15,10 @@ import (
 // step separates the times of one copy. Programs that hold a time in a float64 still see it.
 const step = time.Microsecond
 
-// File is a regular file of a copy.
+// File is a regular file or a directory of a copy.
 type File struct {
-	Path string
+	Path  string
+	IsDir bool
 	// Time is the one at the source.
 	Time time.Time
 	// Changed is set if the copy brings new content, or a touch.

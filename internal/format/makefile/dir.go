@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"syscall"
 
 	"skerry.internal/internal/base/filetime"
@@ -50,6 +51,24 @@ func (d Dir) buildFilesAbove(files []filetime.File) (found []string) {
 				if file := path.Join(above, name); IsBuildFile(path.Base(file)) && d.Has(file) {
 					found = append(found, file)
 				}
+			}
+		}
+	}
+	return found
+}
+
+// makefilesBelow lists the Makefiles one level below some build files, which those may run with make -C.
+func (d Dir) makefilesBelow(buildFiles []string) (found []string) {
+	searched := map[string]bool{}
+	for _, buildFile := range buildFiles {
+		dir := path.Dir(buildFile)
+		if searched[dir] {
+			continue
+		}
+		searched[dir] = true
+		for _, name := range d.Names(dir) {
+			if file := path.Join(dir, name, "Makefile"); d.Has(file) && !slices.Contains(buildFiles, file) {
+				found = append(found, file)
 			}
 		}
 	}

@@ -29,12 +29,16 @@ type otherFiles struct {
 func (d Destination) otherFiles(root *os.Root, copied []filetime.File) otherFiles {
 	included, written := map[string]bool{}, map[string]time.Time{}
 	for _, f := range copied {
-		included[f.Path] = true
+		included[f.Path] = !f.IsDir // a directory also stands for the entries outside the copy
 		var changed time.Time
 		if f.Changed {
 			changed = f.Time
 		}
-		for dir := path.Dir(f.Path); ; dir = path.Dir(dir) {
+		first := path.Dir(f.Path)
+		if f.IsDir {
+			first = f.Path
+		}
+		for dir := first; ; dir = path.Dir(dir) {
 			if newest, known := written[dir]; known && !changed.After(newest) {
 				break
 			}

@@ -35,22 +35,63 @@ func (d Destination) Renewable(candidates, copied []filetime.File) []filetime.Fi
 	return slices.DeleteFunc(slices.Clone(candidates), func(f filetime.File) bool { return !newer[f.Path].IsZero() })
 }
 
-// PossibleSources returns the candidates whose renewal may cause a rebuild of one of some files, and hides no other build.
-// That leaves none if no rule builds those files. Without a build file, all remain.
-func (d Destination) PossibleSources(candidates, files []filetime.File) []filetime.File {
-	if len(candidates) == 0 {
-		return nil
-	}
+// Outputs returns those files that a rule may build. final has the targets that no rule but a goal may need.
+// Without a Makefile above a file, nothing rules out that it is among the others.
+func (d Destination) Outputs(files []filetime.File) (final, others []filetime.File) {
 	root, err := os.OpenRoot(d.Dir)
 	if err != nil {
-		return candidates
+		return nil, files
 	}
 	defer func() { _ = root.Close() }()
-	targets := Dir{root}.TargetsAbove(slices.Concat(candidates, files))
-	mayBeBuilt := slices.ContainsFunc(files, func(f filetime.File) bool { return targets.Match(f.Path) })
-	if !mayBeBuilt && !targets.IsEmpty() {
+	dir := Dir{root}
+	above := dir.buildFilesAbove(files)
+	targets := Read(dir, slices.Concat(above, dir.makefilesBelow(above)))
+	for _, f := range files {
+		switch {
+		case targets.Names(f.Path) && !targets.MayBeInput(f.Path):
+			final = append(final, f)
+		case targets.Match(f.Path), topmost(f.Path, targets.makeDirs) == "":
+			others = append(others, f)
+		}
+	}
+	return final, others
+}
+
+// UsedDirs returns the directories among some entries that a rule builds or needs.
+func (d Destination) UsedDirs(entries []filetime.File) map[string]bool {
+	dirs := slices.DeleteFunc(slices.Clone(entries), func(f filetime.File) bool { return !f.IsDir })
+	root, err := os.OpenRoot(d.Dir)
+	if err != nil {
 		return nil
 	}
-	// Renewable cannot tell whether a target with a computed prerequisite is outdated.
-	return slices.DeleteFunc(slices.Clone(candidates), func(f filetime.File) bool { return targets.NeedsUnknown() && targets.Names(f.Path) })
+	defer func() { _ = root.Close() }()
+	targets := Dir{root}.TargetsAbove(dirs)
+	used := map[string]bool{}
+	for _, dir := range dirs {
+		used[dir.Path] = targets.Names(dir.Path) || targets.Needs(dir.Path)
+	}
+	return used
+}
+
+// NotBuiltFrom returns the candidates that must be renewed with some files, because they may be the computed prerequisites
+// of a target among those. It takes only candidates that are newer than all the targets, so make has built nothing from them.
+func (d Destination) NotBuiltFrom(candidates, renewed []filetime.File) []filetime.File {
+	root, err := os.OpenRoot(d.Dir)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = root.Close() }()
+	targets := Dir{root}.TargetsAbove(renewed)
+	if !targets.NeedsUnknown() || !slices.ContainsFunc(renewed, func(f filetime.File) bool { return targets.Names(f.Path) }) {
+		return nil
+	}
+	var newestTarget time.Time
+	for _, f := range slices.Concat(candidates, renewed) {
+		if targets.Match(f.Path) && f.Time.After(newestTarget) {
+			newestTarget = f.Time
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(candidates), func(f filetime.File) bool {
+		return topmost(f.Path, targets.makeDirs) == "" || !f.Time.After(newestTarget)
+	})
 }
