@@ -43,7 +43,7 @@ func (ex *Export) Write(ctx context.Context, w io.Writer) error {
 	archive := tar.NewWriter(w)
 	err := ex.each(ctx, &skerryv1.ArchiveSummary{}, func(name string, x cas.Entry) error {
 		if x.Type != cas.TypeFile {
-			return archive.WriteHeader(exportHeader(name, x))
+			return archive.WriteHeader(ex.header(name, x))
 		}
 		file, x, err := ex.view.source().open(ctx, located{path.Join(ex.path, name), x})
 		if ex.view.live && unreadable(err) {
@@ -52,11 +52,7 @@ func (ex *Export) Write(ctx context.Context, w io.Writer) error {
 			return err
 		}
 		defer func() { _ = file.Close() }()
-		h := exportHeader(name, x)
-		if ex.selected == nil { // the receiver has no manifest, and needs fractions of seconds to order the files
-			h.Format = tar.FormatPAX
-		}
-		if err := archive.WriteHeader(h); err != nil {
+		if err := archive.WriteHeader(ex.header(name, x)); err != nil {
 			return err
 		}
 		_, err = io.Copy(archive, file)
@@ -68,8 +64,11 @@ func (ex *Export) Write(ctx context.Context, w io.Writer) error {
 	return archive.Close()
 }
 
-func exportHeader(name string, x cas.Entry) *tar.Header {
+func (ex *Export) header(name string, x cas.Entry) *tar.Header {
 	h := &tar.Header{Name: name, Mode: int64(x.Mode), ModTime: x.MTime, Format: tar.FormatGNU}
+	if ex.selected == nil && x.Type != cas.TypeSymlink { // the receiver has no manifest, and needs fractions of seconds to order the entries
+		h.Format = tar.FormatPAX
+	}
 	switch x.Type {
 	case cas.TypeDir:
 		h.Typeflag = tar.TypeDir
