@@ -23,9 +23,12 @@ type DownloadTimes struct {
 
 // Write calls write, which must replace a file through Backups.Write. original is the file's time at the source.
 func (t *DownloadTimes) Write(file string, original time.Time, write func() error) error {
-	replaced := modified(file)
+	replaced, dirTime := modified(file), modified(filepath.Dir(file))
 	if err := write(); err != nil {
 		return err
+	}
+	if !replaced.IsZero() { // as with cp, only a new name changes a directory for make
+		_ = os.Chtimes(filepath.Dir(file), time.Time{}, dirTime) // only its owner may do that
 	}
 	t.addFile(file, original, replaced)
 	return nil
