@@ -36,14 +36,9 @@ func (w *Workspace) renewRestored(ctx context.Context, snapshot cas.Digest, p st
 	equal := dest.Renewable(slices.Concat(retimed, filetime.Overtaken(files)), files)
 	changed := slices.DeleteFunc(slices.Clone(files), func(f filetime.File) bool { return !f.Changed })
 	renewed := slices.Concat(changed, equal)
-	final, others := dest.Outputs(changed)
-	// No other output can miss the content of final ones, so their old times are safe, and nothing outside p has to change.
-	if len(final) == len(renewed) {
-		return nil
-	}
 	filetime.NewSchedule(renewed).Touch(w.Tree(), renewed)
 	dest.KeepOutdated(files)
-	outputs := slices.Concat(final, others)
+	outputs := dest.UncheckedOutputs(changed)
 	if len(outputs) == 0 {
 		return nil
 	}

@@ -132,6 +132,9 @@ func (pr *project) mayNeed(at string) bool { return pr.targets.MayNeed(path.Join
 // mayBeInput is mayNeed without the entries that only a goal such as "all" needs.
 func (pr *project) mayBeInput(at string) bool { return pr.targets.MayBeInput(path.Join(pr.synced, at)) }
 
+// isFinal reports whether an entry is a target that no rule but a goal may need.
+func (pr *project) isFinal(at string) bool { return pr.targets.IsFinal(path.Join(pr.synced, at)) }
+
 // names reports whether a rule has an entry as its target.
 func (pr *project) names(at string) bool { return pr.targets.Names(path.Join(pr.synced, at)) }
 

@@ -42,6 +42,7 @@ func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) 
 	r.times.touchFiles()
 	err := r.receive(ctx, p, from)
 	r.times.touchDirs()
+	p.recordLocalRenewals(local)
 	return err
 }
 

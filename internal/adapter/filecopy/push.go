@@ -26,6 +26,7 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 	if p.dest.top == nil {
 		copies = append([]step{{path: ".", from: &node{mode: fs.ModeDir | 0o755}, time: p.source.top.modified}}, copies...)
 	}
+	var snapshot string
 	for len(deletions)+len(copies)+len(touches) > 0 {
 		var u upload
 		u.deletions, deletions = batch(deletions, len(to.path)+4, batchNames)
@@ -60,7 +61,9 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 		if uint64(len(res.Archive.GetSkipped())) == res.Archive.GetSkippedCount() { // otherwise, any entry may have been refused
 			p.recordUpload(u, packer.sent)
 		}
+		snapshot = res.Snapshot.GetDigest()
 	}
+	p.recordRemoteRenewals(ctx, to, snapshot)
 	return nil
 }
 

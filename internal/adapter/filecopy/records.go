@@ -30,6 +30,8 @@ type version struct {
 	Executable bool
 	// Snapshot is the one from which it was downloaded. The user's own work has none, and so always gets a backup.
 	Snapshot string
+	// Renewed is the time that a sync gave to its copy in place of the source's, in Unix nanoseconds, or 0.
+	Renewed int64
 	// Pending is set from before a copy changes the entry until its result is recorded.
 	Pending *intent
 }
@@ -164,9 +166,23 @@ func (r *record) agree(p string, v version) {
 	if old.same(v) && v.Snapshot == "" {
 		v.Snapshot = old.Snapshot
 	}
+	if old.same(v) {
+		v.Renewed = old.Renewed
+	}
 	if _, changed := r.changes[key]; changed || v != old {
 		r.changes[key] = v
 	}
+}
+
+// noteRenewal adds the time that this copy has given to the file at p.
+func (r *record) noteRenewal(p string, modified time.Time) {
+	key := r.key(p)
+	v, changed := r.changes[key]
+	if !changed {
+		v = r.stored[key]
+	}
+	v.Renewed = modified.UnixNano()
+	r.changes[key] = v
 }
 
 // adopt corrects what both sides had at p before this copy.

@@ -13,21 +13,14 @@ import (
 type destTimes struct {
 	// newestOutput and newestSource are the latest times of those that a rule may build, and may need.
 	newestOutput, newestSource time.Time
-	// newestUnbuilt is newestSource without the targets of rules.
-	newestUnbuilt time.Time
+	// newestInput is the latest time of all, apart from the outputs that no rule needs.
+	newestInput time.Time
 	// unseen is set if a rule may have a prerequisite whose time is unknown, such as one outside the project.
 	unseen bool
 }
 
-func (d *destTimes) addSource(modified time.Time, isTarget bool) {
-	d.newestSource = later(d.newestSource, modified)
-	if !isTarget {
-		d.newestUnbuilt = later(d.newestUnbuilt, modified)
-	}
-}
-
 // cannotOutdate reports whether a new time is safe for a copied entry even if that is an output.
-func (d *destTimes) cannotOutdate(s *step) bool { return !d.unseen && s.time.After(d.newestSource) }
+func (d destTimes) cannotOutdate(s *step) bool { return !d.unseen && s.time.After(d.newestSource) }
 
 // destSurvey walks one tree of the destination. Its paths are relative to the project.
 type destSurvey struct {
@@ -49,7 +42,7 @@ func (pr *project) survey(ctx context.Context) destTimes {
 	}
 	for _, c := range p.unchanged {
 		if pr.mayNeed(c.path) {
-			found.addSource(c.from.modified, pr.names(c.path))
+			found.newestSource = later(found.newestSource, c.from.modified)
 		}
 	}
 	s.walk(ctx, s.base, s.tree.top)
@@ -107,7 +100,12 @@ func (s destSurvey) add(file string, n *node) {
 	}
 	mayBeNeededFile := !n.isDir() && s.targets.MayNeed(file)
 	if mayBeNeededFile || s.targets.Needs(file) {
-		s.found.addSource(n.modified, s.targets.Names(file))
+		s.found.newestSource = later(s.found.newestSource, n.modified)
+	}
+	mayBeInputFile := !n.isDir() && !s.targets.IsFinal(file)
+	isInput := s.targets.Needs(file) && s.targets.MayBeInput(file)
+	if mayBeInputFile || isInput {
+		s.found.newestInput = later(s.found.newestInput, n.modified)
 	}
 }
 

@@ -2,6 +2,7 @@ package filecopy
 
 import (
 	"context"
+	"maps"
 	"path"
 	"slices"
 	"sync"
@@ -31,6 +32,7 @@ type timing struct {
 // if both sides have worked since the last sync, and the Makefiles say which file is the source and which
 // the output. A rule that it cannot read thus leaves the result of rsync.
 func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
+	renewals, earlier := p.undoRenewals()
 	if len(p.copies)+len(p.deletions) == 0 && !slices.ContainsFunc(slices.Concat(p.unchanged, p.dirs), step.isNewerAtSource) {
 		return
 	}
@@ -43,13 +45,10 @@ func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 		t.rewritten[path.Dir(s.path)] = true
 	}
 	t.addEntries()
-	building := p.upload && len(there.running) > 0
-	t.renewSources(building)
+	t.renewSources(p.upload && len(there.running) > 0)
 	t.alignShared()
-	t.outdateOutputs()
-	if !building { // a running command may still edit a prerequisite
-		t.carryOutputs()
-	}
+	t.outdateOutputs(project.inProject(renewals), earlier)
+	t.carry()
 	for _, s := range t.shared {
 		if s.to == nil || s.renews || t.rewritten[s.path] || !s.time.Equal(s.to.modified) {
 			p.touches = append(p.touches, *s)
@@ -97,7 +96,7 @@ func (t *timing) addEntries() {
 
 // renewSources gives the changed sources the current time if the destination has built something since
 // they were written, or may be building now. It warns about the files that may be either sources or outputs.
-// While a command runs, it also warns about a source that arrives with newer outputs. make would build those again, over any hand edit.
+// It also warns about a source that arrives with newer outputs, if those cannot be renewed too.
 func (t *timing) renewSources(building bool) {
 	candidates := slices.DeleteFunc(slices.Clone(t.changed), func(s *step) bool {
 		isUnneededDir := s.from.isDir() && !t.project.needs(s.path)
@@ -107,10 +106,7 @@ func (t *timing) renewSources(building bool) {
 		return
 	}
 	dest := t.survey()
-	var newestArrivingOutput time.Time
-	for _, s := range t.arrivingOutputs() {
-		newestArrivingOutput = later(newestArrivingOutput, s.from.modified)
-	}
+	newestFixedOutput := t.newestFixedOutput(building)
 	for _, s := range t.changed {
 		if t.project.names(s.path) && t.project.mayNeed(s.path) {
 			dest.newestSource = later(dest.newestSource, s.time)
@@ -119,7 +115,7 @@ func (t *timing) renewSources(building bool) {
 	var missed []string
 	for _, s := range candidates {
 		isNewest := s.time.After(dest.newestOutput)
-		isBuilt := building && !s.time.After(newestArrivingOutput)
+		isBuilt := !s.time.After(newestFixedOutput)
 		mayRenew := t.project.isSource(s.path) || dest.cannotOutdate(s)
 		switch {
 		case !building && isNewest:
@@ -198,8 +194,9 @@ func anyBetween(times []time.Time, from, to time.Time) bool {
 }
 
 // outdateOutputs keeps an output older than a prerequisite that the destination has changed or added,
-// because the source has built the output without that.
-func (t *timing) outdateOutputs() {
+// because the source has built the output without that. It also does so if a prerequisite is newer only at the source,
+// after a renewal. renewals and earlier are the results of undoRenewals.
+func (t *timing) outdateOutputs(renewals changedEntries, earlier map[int64]time.Time) {
 	outputs, anyTime := map[string]*step{}, map[string]time.Time{}
 	add := func(s *step) {
 		if t.project.names(s.path) {
@@ -219,7 +216,8 @@ func (t *timing) outdateOutputs() {
 	if len(outputs) == 0 {
 		return
 	}
-	newer := t.project.targets.NewerPrerequisites(anyTime, t.project.ownChanges())
+	newer := t.outdatedAtSource(outputs, renewals, earlier)
+	maps.Copy(newer, t.project.targets.NewerPrerequisites(anyTime, t.project.ownChanges()))
 	for len(newer) > 0 {
 		originals, newTimes := newChangedEntries(), map[int64]time.Time{}
 		for file, prerequisite := range newer {

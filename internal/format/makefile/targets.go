@@ -188,6 +188,9 @@ func (t *Targets) Needs(file string) bool { return t.needed.has(file) }
 // NeedsBelow reports whether a rule has a prerequisite whose path starts with a directory.
 func (t *Targets) NeedsBelow(dir string) bool { return t.needed.dirs[dir] }
 
+// IsFinal reports whether a file is a target that no rule but a goal may need.
+func (t *Targets) IsFinal(file string) bool { return t.Names(file) && !t.MayBeInput(file) }
+
 // NeedsOutside reports whether a rule has a prerequisite that may be outside the tree.
 func (t *Targets) NeedsOutside() bool { return t.needsAbsolute || t.needed.dirs[".."] }
 

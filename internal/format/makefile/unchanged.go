@@ -35,26 +35,22 @@ func (d Destination) Renewable(candidates, copied []filetime.File) []filetime.Fi
 	return slices.DeleteFunc(slices.Clone(candidates), func(f filetime.File) bool { return !newer[f.Path].IsZero() })
 }
 
-// Outputs returns those files that a rule may build. final has the targets that no rule but a goal may need.
-// Without a Makefile above a file, nothing rules out that it is among the others.
-func (d Destination) Outputs(files []filetime.File) (final, others []filetime.File) {
+// UncheckedOutputs returns those files that a rule may build, and that KeepOutdated may leave with the current time although
+// they are outdated. That includes every file without a Makefile above it.
+func (d Destination) UncheckedOutputs(files []filetime.File) []filetime.File {
 	root, err := os.OpenRoot(d.Dir)
 	if err != nil {
-		return nil, files
+		return files
 	}
 	defer func() { _ = root.Close() }()
 	dir := Dir{root}
 	above := dir.buildFilesAbove(files)
 	targets := Read(dir, slices.Concat(above, dir.makefilesBelow(above)))
-	for _, f := range files {
-		switch {
-		case targets.Names(f.Path) && !targets.MayBeInput(f.Path):
-			final = append(final, f)
-		case targets.Match(f.Path), topmost(f.Path, targets.makeDirs) == "":
-			others = append(others, f)
-		}
-	}
-	return final, others
+	return slices.DeleteFunc(slices.Clone(files), func(f filetime.File) bool {
+		isSource := !targets.Match(f.Path) && topmost(f.Path, targets.makeDirs) != ""
+		isChecked := targets.IsFinal(f.Path) && !targets.NeedsUnknown()
+		return isSource || isChecked
+	})
 }
 
 // UsedDirs returns the directories among some entries that a rule builds or needs.
