@@ -1,6 +1,7 @@
 package filecopy
 
 import (
+	"maps"
 	"path"
 	"slices"
 	"time"
@@ -15,42 +16,66 @@ func (t *timing) arrivingOutputs() []*step {
 	return slices.DeleteFunc(slices.Concat(t.changed, touched), func(s *step) bool { return !t.project.names(s.path) })
 }
 
-// newestFixedOutput returns the latest time of the arriving outputs that must keep their times. No older source may be
-// renewed, because make would then build those outputs again, over any hand edit.
-//
-// An output must stay older than each newer entry that keeps its time, because a rule that Skerry cannot read may need that entry.
-// A running command may still write such an entry.
-func (t *timing) newestFixedOutput(building bool) (newest time.Time) {
+// fixedOutputs returns the arriving outputs that are current, and must keep their times.
+// If an older source is renewed, make builds them again, over any hand edit.
+func (t *timing) fixedOutputs() []*step {
 	arriving, anyTime := t.arrivingOutputs(), map[string]time.Time{}
+	if len(arriving) == 0 {
+		return nil
+	}
 	for _, s := range arriving {
 		anyTime[path.Join(t.project.synced, s.path)] = time.Time{}
 	}
-	if len(arriving) == 0 {
-		return newest
-	}
 	rebuiltAnyway := t.project.targets.NewerPrerequisites(anyTime, t.project.ownChanges())
-	limit := t.newestKeptEntry(arriving)
-	for _, s := range arriving {
+	return slices.DeleteFunc(arriving, func(s *step) bool {
 		_, isOutdated := rebuiltAnyway[path.Join(t.project.synced, s.path)]
-		wouldOvertake := !isOutdated && !s.from.modified.After(limit)
-		if building || wouldOvertake {
-			newest = later(newest, s.from.modified)
+		return isOutdated || t.mayCarry(s)
+	})
+}
+
+// mayCarry reports whether an arriving output can get the current time. It must stay older than each newer entry that keeps
+// its time, because a rule that Skerry cannot read may need that entry. A running command may still write such an entry.
+func (t *timing) mayCarry(s *step) bool {
+	return !t.building && !t.survey().unseen && s.from.modified.After(t.newestKept())
+}
+
+// builtWithout reports whether known rules lead from one of some sources to an output that the destination has built later.
+func (t *timing) builtWithout(sources []*step) bool {
+	built, unreached := maps.Clone(t.survey().outputs), map[string]time.Time{}
+	for file := range built {
+		unreached[file] = time.Time{}
+	}
+	for _, s := range t.arrivingOutputs() {
+		file := path.Join(t.project.synced, s.path)
+		unreached[file] = time.Time{}
+		delete(built, file)
+	}
+	reached := newChangedEntries() // each entry has the time of a source that it needs
+	for _, s := range sources {
+		reached.add(path.Join(t.project.synced, s.path), s.time)
+	}
+	for {
+		next := t.project.targets.NewerPrerequisites(unreached, reached)
+		if len(next) == 0 {
+			return false
+		}
+		for file, edited := range next {
+			if built[file].After(edited) {
+				return true
+			}
+			delete(unreached, file)
+			reached.add(file, edited)
 		}
 	}
-	return newest
 }
 
 // newestKeptEntry returns the latest time of the entries that the sync does not renew, apart from the outputs that no rule needs.
-func (t *timing) newestKeptEntry(arriving []*step) time.Time {
-	dest := t.survey()
-	if dest.unseen && !t.project.targets.NeedsUnknown() { // a prerequisite is outside the project
-		return time.Now()
-	}
+func (t *timing) newestKeptEntry() time.Time {
 	isArriving := map[string]bool{}
-	for _, s := range arriving {
+	for _, s := range t.arrivingOutputs() {
 		isArriving[s.path] = true
 	}
-	newest := dest.newestInput
+	newest := t.survey().newestInput
 	for _, s := range t.unchanged {
 		if !isArriving[s.path] && !t.project.isFinal(s.path) {
 			newest = later(newest, s.from.modified)
@@ -66,7 +91,9 @@ func (t *timing) carry() {
 		return
 	}
 	oldest := slices.MinFunc(renewed, func(a, b *step) int { return a.time.Compare(b.time) }).time
-	outputs := slices.DeleteFunc(t.arrivingOutputs(), func(s *step) bool { return t.outdated[s.path] || s.from.modified.Before(oldest) })
+	outputs := slices.DeleteFunc(t.arrivingOutputs(), func(s *step) bool {
+		return t.outdated[s.path] || s.from.modified.Before(oldest) || !t.mayCarry(s)
+	})
 	if len(outputs) == 0 {
 		return
 	}

@@ -15,6 +15,8 @@ type destTimes struct {
 	newestOutput, newestSource time.Time
 	// newestInput is the latest time of all, apart from the outputs that no rule needs.
 	newestInput time.Time
+	// outputs has the times of those that a rule builds, by their paths in the project.
+	outputs map[string]time.Time
 	// unseen is set if a rule may have a prerequisite whose time is unknown, such as one outside the project.
 	unseen bool
 }
@@ -35,7 +37,7 @@ type destSurvey struct {
 
 func (pr *project) survey(ctx context.Context) destTimes {
 	p := pr.planner
-	found := destTimes{unseen: pr.targets.NeedsOutside() || pr.targets.NeedsUnknown()}
+	found := destTimes{unseen: pr.targets.NeedsOutside() || pr.targets.NeedsUnknown(), outputs: map[string]time.Time{}}
 	s := destSurvey{project: pr, found: &found, replaced: map[string]bool{}, tree: p.dest, base: pr.synced}
 	for _, c := range slices.Concat(p.copies, p.deletions) {
 		s.replaced[path.Join(pr.synced, c.path)] = true
@@ -97,6 +99,9 @@ func (s destSurvey) add(file string, n *node) {
 	mayBeBuiltFile := !n.isDir() && s.targets.Match(file)
 	if mayBeBuiltFile || s.targets.Names(file) {
 		s.found.newestOutput = later(s.found.newestOutput, n.modified)
+	}
+	if s.targets.Names(file) {
+		s.found.outputs[file] = n.modified
 	}
 	mayBeNeededFile := !n.isDir() && s.targets.MayNeed(file)
 	if mayBeNeededFile || s.targets.Needs(file) {

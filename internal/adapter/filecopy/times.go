@@ -26,6 +26,10 @@ type timing struct {
 	outdated map[string]bool
 	// survey walks the destination on its first call.
 	survey func() destTimes
+	// newestKept calls newestKeptEntry once.
+	newestKept func() time.Time
+	// building is set if a command runs at the destination.
+	building bool
 }
 
 // planTimes gives each entry the time that it has at the source, as rsync -a does. It departs from that only
@@ -45,7 +49,10 @@ func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 		t.rewritten[path.Dir(s.path)] = true
 	}
 	t.addEntries()
-	t.renewSources(p.upload && len(there.running) > 0)
+	t.building = p.upload && len(there.running) > 0
+	t.newestKept = sync.OnceValue(t.newestKeptEntry)
+	missed := slices.Concat(t.renewSources(), t.hiddenByKept())
+	t.warn("make may miss the copied files, because the destination has newer changes or runs a command; touch those that are sources, and sync again", missed)
 	t.alignShared()
 	t.outdateOutputs(project.inProject(renewals), earlier)
 	t.carry()
@@ -94,41 +101,81 @@ func (t *timing) addEntries() {
 	}
 }
 
-// renewSources gives the changed sources the current time if the destination has built something since
-// they were written, or may be building now. It warns about the files that may be either sources or outputs.
-// It also warns about a source that arrives with newer outputs, if those cannot be renewed too.
-func (t *timing) renewSources(building bool) {
+// renewSources gives the changed sources the current time if the destination has built something since they were
+// written, or may be building now. It returns those that make may miss, because they may be outputs too.
+//
+// A source that arrives with fixed outputs is renewed only if the destination is known to have built something from its
+// old content. Otherwise it is returned too.
+func (t *timing) renewSources() (missed []*step) {
 	candidates := slices.DeleteFunc(slices.Clone(t.changed), func(s *step) bool {
 		isUnneededDir := s.from.isDir() && !t.project.needs(s.path)
 		return isUnneededDir || t.project.names(s.path) || !t.project.mayNeed(s.path)
 	})
 	if len(candidates) == 0 {
-		return
+		return nil
 	}
 	dest := t.survey()
-	newestFixedOutput := t.newestFixedOutput(building)
 	for _, s := range t.changed {
 		if t.project.names(s.path) && t.project.mayNeed(s.path) {
 			dest.newestSource = later(dest.newestSource, s.time)
 		}
 	}
-	var missed []string
+	var newestFixed time.Time
+	for _, s := range t.fixedOutputs() {
+		newestFixed = later(newestFixed, s.from.modified)
+	}
+	var withOutputs []*step
 	for _, s := range candidates {
 		isNewest := s.time.After(dest.newestOutput)
-		isBuilt := !s.time.After(newestFixedOutput)
 		mayRenew := t.project.isSource(s.path) || dest.cannotOutdate(s)
 		switch {
-		case !building && isNewest:
-		case mayRenew && !isBuilt:
+		case !t.building && isNewest:
+		case !mayRenew:
+			missed = append(missed, s)
+		case s.time.After(newestFixed):
 			s.renews = true
-		case !s.from.isDir():
-			missed = append(missed, s.path)
+		default:
+			withOutputs = append(withOutputs, s)
 		}
 	}
+	if len(withOutputs) > 0 && t.builtWithout(withOutputs) {
+		for _, s := range withOutputs {
+			s.renews = true
+		}
+		t.warn("make will rebuild the copied outputs of these files, because the destination has built others from their old content", withOutputs)
+	} else {
+		missed = append(missed, withOutputs...)
+	}
 	t.renewLater(candidates)
-	if len(missed) > 0 {
-		slices.Sort(missed)
-		t.report.Warnings = append(t.report.Warnings, "make may miss the copied files, because the destination has newer changes or runs a command; touch those that are sources, and sync again: "+firstNames(missed))
+	return missed
+}
+
+// hiddenByKept returns the changed files that no known rule uses, and that are older than the destination's version of a file
+// that the sync keeps. That file may be their output. rsync would replace it with the source's older one, and make would rebuild it.
+func (t *timing) hiddenByKept() []*step {
+	var newest time.Time
+	for file, modified := range t.project.ownChanges().times {
+		at, _ := relative(t.project.synced, file)
+		if older := t.source.top.at(at); older != nil && older.mode.IsRegular() && !t.project.isSource(at) {
+			newest = later(newest, modified)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(t.changed), func(s *step) bool {
+		return s.to == nil || t.project.names(s.path) || t.project.mayNeed(s.path) || !s.time.Before(newest)
+	})
+}
+
+// warn names the files among some entries.
+func (t *timing) warn(text string, entries []*step) {
+	var files []string
+	for _, s := range entries {
+		if !s.from.isDir() {
+			files = append(files, s.path)
+		}
+	}
+	if len(files) > 0 {
+		slices.Sort(files)
+		t.report.Warnings = append(t.report.Warnings, text+": "+firstNames(files))
 	}
 }
 
