@@ -242,14 +242,12 @@ func anyBetween(times []time.Time, from, to time.Time) bool {
 
 // outdateOutputs keeps an output older than a prerequisite that the destination has changed or added,
 // because the source has built the output without that. It also does so if a prerequisite is newer only at the source,
-// after a renewal. renewals and earlier are the results of undoRenewals.
+// after a renewal, or if the output may not fit another file that the sync keeps. renewals and earlier are the results of undoRenewals.
 func (t *timing) outdateOutputs(renewals changedEntries, earlier map[int64]time.Time) {
-	outputs, anyTime := map[string]*step{}, map[string]time.Time{}
+	outputs := map[string]*step{}
 	add := func(s *step) {
 		if t.project.names(s.path) {
-			file := path.Join(t.project.synced, s.path)
-			outputs[file] = s
-			anyTime[file] = time.Time{}
+			outputs[path.Join(t.project.synced, s.path)] = s
 		}
 	}
 	for _, s := range t.changed {
@@ -264,7 +262,10 @@ func (t *timing) outdateOutputs(renewals changedEntries, earlier map[int64]time.
 		return
 	}
 	newer := t.outdatedAtSource(outputs, renewals, earlier)
-	maps.Copy(newer, t.project.targets.NewerPrerequisites(anyTime, t.project.ownChanges()))
+	own := t.project.ownChanges()
+	maps.Copy(newer, t.project.targets.NewerPrerequisites(withoutTimes(outputs), own))
+	maps.Copy(newer, t.withoutSideFiles(except(outputs, newer)))
+	maps.Copy(newer, t.withoutOwnEdits(except(outputs, newer), own))
 	for len(newer) > 0 {
 		originals, newTimes := newChangedEntries(), map[int64]time.Time{}
 		for file, prerequisite := range newer {
@@ -282,6 +283,15 @@ func (t *timing) outdateOutputs(renewals changedEntries, earlier map[int64]time.
 		}
 		newer = t.outdatedAtSource(outputs, originals, newTimes)
 	}
+}
+
+// except returns the outputs that are not in found.
+func except(outputs map[string]*step, found map[string]time.Time) map[string]*step {
+	rest := maps.Clone(outputs)
+	for file := range found {
+		delete(rest, file)
+	}
+	return rest
 }
 
 // outdatedAtSource finds the outputs that would no longer be outdated, because a prerequisite arrives with an earlier time

@@ -65,6 +65,9 @@ type Targets struct {
 // IsBuildFile reports whether a base name belongs to a program that builds by comparing times.
 func IsBuildFile(name string) bool { return isMakefile(name) || isOtherBuildFile(name) }
 
+// IsHeader reports whether a file has the suffix of a header, which a compiler lists among an object file's prerequisites.
+func IsHeader(file string) bool { return slices.Contains(strings.Fields(headers), "%"+path.Ext(file)) }
+
 // UsualNames returns the names of the build files that programs read by default.
 func UsualNames() []string { return slices.Concat(defaultNames, []string{"Snakefile"}) }
 
