@@ -5,6 +5,8 @@ import (
 	"path"
 	"slices"
 	"time"
+
+	"skerry.internal/internal/format/makefile"
 )
 
 // arrivingOutputs returns the targets that the source has built, edited or touched.
@@ -50,6 +52,9 @@ func (t *timing) builtWithout(sources []*step) bool {
 		unreached[file] = time.Time{}
 		delete(built, file)
 	}
+	if t.compiledWithout(sources, built) {
+		return true
+	}
 	reached := newChangedEntries() // each entry has the time of a source that it needs
 	for _, s := range sources {
 		reached.add(path.Join(t.project.synced, s.path), s.time)
@@ -67,6 +72,18 @@ func (t *timing) builtWithout(sources []*step) bool {
 			reached.add(file, edited)
 		}
 	}
+}
+
+// compiledWithout reports whether one of some sources is a header, and an object file among built is newer and may need it.
+func (t *timing) compiledWithout(sources []*step, built map[string]time.Time) bool {
+	var newestObject time.Time
+	for file, modified := range built {
+		if makefile.IsObject(file) {
+			newestObject = later(newestObject, modified)
+		}
+	}
+	isMissedHeader := func(s *step) bool { return makefile.IsHeader(s.path) && newestObject.After(s.time) }
+	return t.project.targets.NeedsUnknown() && slices.ContainsFunc(sources, isMissedHeader)
 }
 
 // newestKeptEntry returns the latest time of the entries that the sync does not renew, apart from the outputs that no rule needs.

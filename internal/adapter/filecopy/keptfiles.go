@@ -83,7 +83,7 @@ func (t *timing) withoutOwnEdits(outputs map[string]*step, own changedEntries) m
 	objects := map[string]time.Time{}
 	for file, s := range outputs {
 		newestOutput = later(newestOutput, s.time)
-		if path.Ext(file) == ".o" {
+		if makefile.IsObject(file) {
 			objects[file] = time.Time{}
 		}
 	}

@@ -65,6 +65,9 @@ type Targets struct {
 // IsBuildFile reports whether a base name belongs to a program that builds by comparing times.
 func IsBuildFile(name string) bool { return isMakefile(name) || isOtherBuildFile(name) }
 
+// IsObject reports whether a file has the suffix of a compiler's output.
+func IsObject(file string) bool { return path.Ext(file) == ".o" }
+
 // IsHeader reports whether a file has the suffix of a header, which a compiler lists among an object file's prerequisites.
 func IsHeader(file string) bool { return slices.Contains(strings.Fields(headers), "%"+path.Ext(file)) }
 
