@@ -53,7 +53,8 @@ func (t *timing) sideFiles(atSource changedEntries) (newest, newestRewritten tim
 	hasRecipe := t.project.targets.NewerPrerequisites(withoutTimes(candidates), atSource)
 	for file, s := range candidates {
 		isRewritten := s.to != nil && s.isNewerAtSource()
-		if _, isBuilt := hasRecipe[file]; isBuilt || t.project.isSource(s.path) && !isRewritten {
+		isEditedSource := t.project.isSource(s.path) && !isRewritten
+		if _, isBuilt := hasRecipe[file]; isBuilt || isEditedSource {
 			continue
 		}
 		kept = append(kept, s)
