@@ -74,16 +74,17 @@ func (t *timing) builtWithout(sources []*step) bool {
 	}
 }
 
-// compiledWithout reports whether one of some sources is a header, and an object file among built is newer and may need it.
+// compiledWithout reports whether one of some sources is a header, and a compiled file among built is newer and may need it.
 func (t *timing) compiledWithout(sources []*step, built map[string]time.Time) bool {
-	var newestObject time.Time
-	for file, modified := range built {
-		if makefile.IsObject(file) {
-			newestObject = later(newestObject, modified)
-		}
+	headers := slices.DeleteFunc(slices.Clone(sources), func(s *step) bool { return !makefile.IsHeader(s.path) })
+	if len(headers) == 0 || !t.project.targets.NeedsUnknown() {
+		return false
 	}
-	isMissedHeader := func(s *step) bool { return makefile.IsHeader(s.path) && newestObject.After(s.time) }
-	return t.project.targets.NeedsUnknown() && slices.ContainsFunc(sources, isMissedHeader)
+	var newest time.Time
+	for file := range t.compiled(withoutTimes(built)) {
+		newest = later(newest, built[file])
+	}
+	return slices.ContainsFunc(headers, func(s *step) bool { return newest.After(s.time) })
 }
 
 // newestKeptEntry returns the latest time of the entries that the sync does not renew, apart from the outputs that no rule needs.

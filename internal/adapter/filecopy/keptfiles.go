@@ -19,7 +19,7 @@ func (t *timing) withoutSideFiles(outputs map[string]*step) map[string]time.Time
 		return nil
 	}
 	atSource := t.sourceTimes()
-	newest, newestRewritten, kept := t.sideFiles(atSource)
+	newest, newestRewritten, kept := t.sideFiles(outputs, atSource)
 	written := map[string]time.Time{}
 	for file, s := range outputs {
 		sideFile := newestRewritten
@@ -37,13 +37,16 @@ func (t *timing) withoutSideFiles(outputs map[string]*step) map[string]time.Time
 	if len(written) == 0 {
 		return nil
 	}
-	t.warn("make may rebuild the copied outputs, because their recipes may also write these files, which only the destination has changed or deleted", kept)
+	slices.Sort(kept)
+	t.warn("make may rebuild these copied outputs, because their recipes may also write "+firstNames(kept)+", which only the destination has changed or deleted",
+		among(outputs, written))
 	return t.project.targets.NewerPrerequisites(withoutTimes(written), t.plannedTimes())
 }
 
-// sideFiles returns the kept entries that no rule builds, and the source's latest time of them.
+// sideFiles returns the kept entries that the recipes of some outputs may write, and the source's latest time of them.
+// Among them are those whose own rule needs such an output, because its recipe may do nothing.
 // newestRewritten counts only those that the source has written again after the destination's change.
-func (t *timing) sideFiles(atSource changedEntries) (newest, newestRewritten time.Time, kept []*step) {
+func (t *timing) sideFiles(outputs map[string]*step, atSource changedEntries) (newest, newestRewritten time.Time, kept []string) {
 	candidates := map[string]*step{}
 	for _, at := range t.report.Edited {
 		if from := t.source.top.at(at); from != nil {
@@ -51,13 +54,22 @@ func (t *timing) sideFiles(atSource changedEntries) (newest, newestRewritten tim
 		}
 	}
 	hasRecipe := t.project.targets.NewerPrerequisites(withoutTimes(candidates), atSource)
+	arriving := newChangedEntries()
+	for file, s := range outputs {
+		arriving.add(file, s.time)
+	}
+	for file := range t.project.targets.NewerPrerequisites(withoutTimes(candidates), arriving) {
+		if s := candidates[file]; s.to == nil || s.isNewerAtSource() {
+			delete(hasRecipe, file)
+		}
+	}
 	for file, s := range candidates {
 		isRewritten := s.to != nil && s.isNewerAtSource()
 		isEditedSource := t.project.isSource(s.path) && !isRewritten
 		if _, isBuilt := hasRecipe[file]; isBuilt || isEditedSource {
 			continue
 		}
-		kept = append(kept, s)
+		kept = append(kept, s.path)
 		newest = later(newest, s.from.modified)
 		if isRewritten {
 			newestRewritten = later(newestRewritten, s.from.modified)
@@ -75,28 +87,25 @@ func (t *timing) mayDifferAtDest(s *step) bool {
 }
 
 // withoutOwnEdits takes the outputs that no known rule outdates. If only make can compute a prerequisite, they may need a
-// file that the destination has edited. It returns the time of an edited header for each object file, and warns of the rest.
+// file that the destination has edited. It returns the time of an edited header for each compiled output, and warns of the rest.
 func (t *timing) withoutOwnEdits(outputs map[string]*step, own changedEntries) map[string]time.Time {
-	if !t.project.targets.NeedsUnknown() {
+	if !t.project.targets.NeedsUnknown() || len(t.report.Edited) == 0 {
 		return nil
 	}
 	var newestOutput, newestHeader time.Time
-	objects := map[string]time.Time{}
-	for file, s := range outputs {
+	for _, s := range outputs {
 		newestOutput = later(newestOutput, s.time)
-		if makefile.IsObject(file) {
-			objects[file] = time.Time{}
-		}
 	}
+	compiled := t.compiled(withoutTimes(outputs))
 	var hidden []*step
 	for file, modified := range own.times {
 		at, _ := relative(t.project.synced, file)
 		older := t.source.top.at(at)
 		switch {
 		case older == nil || !older.mode.IsRegular() || t.project.names(at):
-		case makefile.IsHeader(file) && len(objects) > 0:
+		case makefile.IsHeader(file) && len(compiled) > 0:
 			newestHeader = later(newestHeader, modified)
-		case !t.project.needs(at) && modified.Before(newestOutput):
+		case modified.Before(newestOutput):
 			hidden = append(hidden, &step{path: at, from: older})
 		}
 	}
@@ -104,11 +113,49 @@ func (t *timing) withoutOwnEdits(outputs map[string]*step, own changedEntries) m
 	if newestHeader.IsZero() {
 		return nil
 	}
-	compiled := t.project.targets.NewerPrerequisites(objects, t.plannedTimes())
 	for file := range compiled {
 		compiled[file] = newestHeader
 	}
+	t.warn("make may rebuild these copied outputs, because the destination has edited a header", among(outputs, compiled))
 	return compiled
+}
+
+// builtBeforeRenewal finds the outputs that the source has built between the destination's edit of a file and that file's arrival.
+// If only make can compute a prerequisite, they may be outdated there. It returns the time of the edit for each.
+func (t *timing) builtBeforeRenewal(outputs map[string]*step, earlier map[int64]time.Time) map[string]time.Time {
+	if !t.project.targets.NeedsUnknown() || len(earlier) == 0 {
+		return nil
+	}
+	found := map[string]time.Time{}
+	for file := range t.project.targets.NewerPrerequisites(withoutTimes(outputs), t.plannedTimes()) {
+		built := outputs[file].time
+		for renewal, edited := range earlier {
+			isBetween := !built.Before(edited) && built.UnixNano() < renewal
+			if other, known := found[file]; isBetween && (!known || edited.Before(other)) {
+				found[file] = edited
+			}
+		}
+	}
+	return found
+}
+
+// compiled returns those of some files that a known rule builds from a file which can include headers. Their times must be zero.
+func (t *timing) compiled(files map[string]time.Time) map[string]time.Time {
+	sources := newChangedEntries()
+	for file, modified := range t.sourceTimes().times {
+		if makefile.IsCompiled(file) {
+			sources.add(file, modified)
+		}
+	}
+	return t.project.targets.NewerPrerequisites(files, sources)
+}
+
+// among returns the outputs that are in found.
+func among(outputs map[string]*step, found map[string]time.Time) (steps []*step) {
+	for file := range found {
+		steps = append(steps, outputs[file])
+	}
+	return steps
 }
 
 // sourceTimes returns the times of the source's entries.

@@ -264,6 +264,7 @@ func (t *timing) outdateOutputs(renewals changedEntries, earlier map[int64]time.
 	newer := t.outdatedAtSource(outputs, renewals, earlier)
 	own := t.project.ownChanges()
 	maps.Copy(newer, t.project.targets.NewerPrerequisites(withoutTimes(outputs), own))
+	maps.Copy(newer, t.builtBeforeRenewal(except(outputs, newer), earlier))
 	maps.Copy(newer, t.withoutSideFiles(except(outputs, newer)))
 	maps.Copy(newer, t.withoutOwnEdits(except(outputs, newer), own))
 	for len(newer) > 0 {

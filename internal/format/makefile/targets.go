@@ -65,8 +65,10 @@ type Targets struct {
 // IsBuildFile reports whether a base name belongs to a program that builds by comparing times.
 func IsBuildFile(name string) bool { return isMakefile(name) || isOtherBuildFile(name) }
 
-// IsObject reports whether a file has the suffix of a compiler's output.
-func IsObject(file string) bool { return path.Ext(file) == ".o" }
+// IsCompiled reports whether a file has the suffix of a compiler's input.
+func IsCompiled(file string) bool {
+	return slices.Contains(slices.Concat(compiled, []string{".cxx", ".cu"}), path.Ext(file))
+}
 
 // IsHeader reports whether a file has the suffix of a header, which a compiler lists among an object file's prerequisites.
 func IsHeader(file string) bool { return slices.Contains(strings.Fields(headers), "%"+path.Ext(file)) }
