@@ -19,63 +19,80 @@ func (t *timing) withoutSideFiles(outputs map[string]*step) map[string]time.Time
 		return nil
 	}
 	atSource := t.sourceTimes()
-	newest, newestRewritten, kept := t.sideFiles(outputs, atSource)
+	kept := t.findSideFiles(outputs, atSource)
 	written := map[string]time.Time{}
 	for file, s := range outputs {
-		sideFile := newestRewritten
+		sideFile := kept.newestRewritten
 		if t.mayDifferAtDest(s) {
-			sideFile = newest
+			sideFile = kept.newest
 		}
 		if !sideFile.IsZero() {
 			written[file] = sideFile
 		}
 	}
-	// The last run of a recipe has not written a file that is older than one of its prerequisites.
+	// The source's last run of a recipe has not written a file that is older than one of its prerequisites.
 	for file := range t.project.targets.NewerPrerequisites(written, atSource) {
 		delete(written, file)
+	}
+	// A recipe can leave an equal file alone, so a stamp also counts if the destination has touched it after such a file.
+	for file, s := range outputs {
+		isStamp := s.to != nil && s.to.mode.IsRegular() && s.from.version().same(s.to.version())
+		if isStamp && !kept.oldestAtDest.IsZero() && !s.to.modified.Before(kept.oldestAtDest) {
+			written[file] = kept.oldestAtDest
+		}
 	}
 	if len(written) == 0 {
 		return nil
 	}
-	slices.Sort(kept)
-	t.warn("make may rebuild these copied outputs, because their recipes may also write "+firstNames(kept)+", which only the destination has changed or deleted",
+	t.warn("make may rebuild these copied outputs, because their recipes may also write "+firstNames(kept.paths)+", which only the destination has changed or deleted",
 		among(outputs, written))
 	return t.project.targets.NewerPrerequisites(withoutTimes(written), t.plannedTimes())
 }
 
-// sideFiles returns the kept entries that the recipes of some outputs may write, and the source's latest time of them.
-// Among them are those whose own rule needs such an output, because its recipe may do nothing.
-// newestRewritten counts only those that the source has written again after the destination's change.
-func (t *timing) sideFiles(outputs map[string]*step, atSource changedEntries) (newest, newestRewritten time.Time, kept []string) {
-	candidates := map[string]*step{}
+// sideFiles describes the kept entries that the recipes of other files may write.
+type sideFiles struct {
+	paths []string
+	// newest is the source's latest time of them. newestRewritten counts only those that it has written again after the destination's change.
+	newest, newestRewritten time.Time
+	// oldestAtDest is the destination's earliest time of them.
+	oldestAtDest time.Time
+}
+
+// findSideFiles includes an entry whose own rule needs one of the outputs, because that rule's recipe may do nothing.
+func (t *timing) findSideFiles(outputs map[string]*step, atSource changedEntries) (kept sideFiles) {
+	candidates, arriving := map[string]*step{}, newChangedEntries()
 	for _, at := range t.report.Edited {
 		if from := t.source.top.at(at); from != nil {
 			candidates[path.Join(t.project.synced, at)] = &step{path: at, from: from, to: t.dest.top.at(at)}
 		}
 	}
-	hasRecipe := t.project.targets.NewerPrerequisites(withoutTimes(candidates), atSource)
-	arriving := newChangedEntries()
 	for file, s := range outputs {
 		arriving.add(file, s.time)
 	}
+	hasRecipe := t.project.targets.NewerPrerequisites(withoutTimes(candidates), atSource)
 	for file := range t.project.targets.NewerPrerequisites(withoutTimes(candidates), arriving) {
-		if s := candidates[file]; s.to == nil || s.isNewerAtSource() {
-			delete(hasRecipe, file)
-		}
+		delete(hasRecipe, file)
 	}
 	for file, s := range candidates {
 		isRewritten := s.to != nil && s.isNewerAtSource()
 		isEditedSource := t.project.isSource(s.path) && !isRewritten
-		if _, isBuilt := hasRecipe[file]; isBuilt || isEditedSource {
-			continue
-		}
-		kept = append(kept, s.path)
-		newest = later(newest, s.from.modified)
-		if isRewritten {
-			newestRewritten = later(newestRewritten, s.from.modified)
+		if _, isBuilt := hasRecipe[file]; !isBuilt && !isEditedSource {
+			kept.add(s, isRewritten)
 		}
 	}
-	return newest, newestRewritten, kept
+	slices.Sort(kept.paths)
+	return kept
+}
+
+func (f *sideFiles) add(s *step, isRewritten bool) {
+	f.paths = append(f.paths, s.path)
+	f.newest = later(f.newest, s.from.modified)
+	if isRewritten {
+		f.newestRewritten = later(f.newestRewritten, s.from.modified)
+	}
+	if s.to != nil && (f.oldestAtDest.IsZero() || s.to.modified.Before(f.oldestAtDest)) {
+		f.oldestAtDest = s.to.modified
+	}
 }
 
 // mayDifferAtDest reports whether the destination may have built or deleted an output since the last sync.

@@ -15,7 +15,7 @@ const maxExpansion = 16
 const maxIncludes = 200
 
 // headers are the usual prerequisites in the .d files that compilers write.
-const headers = "%.h %.hh %.hpp %.cuh"
+const headers = "%.h %.hh %.hpp %.hxx %.cuh"
 
 // opaque are the directives that add rules which are not in the text, or that move targets to other directories.
 var opaque = []string{"load", "vpath", "VPATH", ".RECIPEPREFIX"}
