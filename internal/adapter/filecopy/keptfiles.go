@@ -12,6 +12,36 @@ import (
 // The functions of this file find the arriving outputs that may not fit those kept files.
 // Their outputs are keyed by the paths in the project.
 
+// keptFiles returns the files of both sides that only the destination has changed.
+func (p *planner) keptFiles() (kept []step) {
+	for _, at := range p.report.Edited {
+		if s := (step{path: at, from: p.source.top.at(at), to: p.dest.top.at(at)}); s.from != nil && s.to != nil {
+			kept = append(kept, s)
+		}
+	}
+	return kept
+}
+
+// builtOnBothSides returns the outputs and possible side files that both sides have written since the last sync.
+// The destination then has parts of two builds, and times cannot always say which parts fit together.
+func (t *timing) builtOnBothSides() (files []*step) {
+	if !t.hasBuildFiles || t.Revert {
+		return nil
+	}
+	for _, s := range t.changed {
+		if t.overwrites[s.path] { // even a prerequisite without a rule may be the side file of a stamp
+			files = append(files, s)
+		}
+	}
+	losesPrerequisite := slices.ContainsFunc(t.deletions, func(s step) bool { return t.project.mayNeed(s.path) })
+	for _, s := range t.keptFiles() {
+		if !t.project.isSource(s.path) && (s.isNewerAtSource() || losesPrerequisite) {
+			files = append(files, &s)
+		}
+	}
+	return files
+}
+
 // withoutSideFiles finds the outputs whose recipe may also have written a file that the sync keeps, as the recipe of a stamp
 // or a log does. It returns the time of a prerequisite for each, and warns.
 func (t *timing) withoutSideFiles(outputs map[string]*step) map[string]time.Time {
@@ -52,7 +82,8 @@ func (t *timing) withoutSideFiles(outputs map[string]*step) map[string]time.Time
 // sideFiles describes the kept entries that the recipes of other files may write.
 type sideFiles struct {
 	paths []string
-	// newest is the source's latest time of them. newestRewritten counts only those that it has written again after the destination's change.
+	// newestRewritten is the source's latest time of those that it has written again after the destination's change.
+	// newest also counts the others, unless they look like sources.
 	newest, newestRewritten time.Time
 	// oldestAtDest is the destination's earliest time of them.
 	oldestAtDest time.Time
@@ -74,19 +105,20 @@ func (t *timing) findSideFiles(outputs map[string]*step, atSource changedEntries
 		delete(hasRecipe, file)
 	}
 	for file, s := range candidates {
-		isRewritten := s.to != nil && s.isNewerAtSource()
-		isEditedSource := t.project.isSource(s.path) && !isRewritten
-		if _, isBuilt := hasRecipe[file]; !isBuilt && !isEditedSource {
-			kept.add(s, isRewritten)
+		if _, isBuilt := hasRecipe[file]; !isBuilt {
+			kept.add(s, t.project.isSource(s.path))
 		}
 	}
 	slices.Sort(kept.paths)
 	return kept
 }
 
-func (f *sideFiles) add(s *step, isRewritten bool) {
+func (f *sideFiles) add(s *step, looksLikeSource bool) {
+	isRewritten := s.to != nil && s.isNewerAtSource()
 	f.paths = append(f.paths, s.path)
-	f.newest = later(f.newest, s.from.modified)
+	if isRewritten || !looksLikeSource {
+		f.newest = later(f.newest, s.from.modified)
+	}
 	if isRewritten {
 		f.newestRewritten = later(f.newestRewritten, s.from.modified)
 	}

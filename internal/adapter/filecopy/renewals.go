@@ -69,3 +69,31 @@ func (pr *project) inProject(times map[string]time.Time) changedEntries {
 	}
 	return entries
 }
+
+// spreadRenewals adds the equal outputs that a renewal has outdated at the source, directly or not, as if they were renewed too.
+func (t *timing) spreadRenewals(renewals changedEntries, earlier map[int64]time.Time) {
+	if len(earlier) == 0 {
+		return
+	}
+	atSource, atDest := map[string]time.Time{}, map[string]time.Time{}
+	for _, s := range t.unchanged {
+		if t.project.names(s.path) {
+			file := path.Join(t.project.synced, s.path)
+			atSource[file] = s.from.modified
+			atDest[file] = s.to.modified
+		}
+	}
+	rebuilt := time.Now() // each gets a time of its own, because the times are the keys of earlier
+	for {
+		outdated := t.project.targets.NewerPrerequisites(atSource, renewals)
+		if len(outdated) == 0 {
+			return
+		}
+		for file := range outdated {
+			delete(atSource, file)
+			rebuilt = rebuilt.Add(time.Nanosecond)
+			renewals.add(file, rebuilt)
+			earlier[rebuilt.UnixNano()] = atDest[file]
+		}
+	}
+}

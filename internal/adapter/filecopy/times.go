@@ -37,7 +37,7 @@ type timing struct {
 // the output. A rule that it cannot read thus leaves the result of rsync.
 func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 	renewals, earlier := p.undoRenewals()
-	if len(p.copies)+len(p.deletions) == 0 && !slices.ContainsFunc(slices.Concat(p.unchanged, p.dirs), step.isNewerAtSource) {
+	if len(p.copies)+len(p.deletions) == 0 && !slices.ContainsFunc(slices.Concat(p.unchanged, p.dirs, p.keptFiles()), step.isNewerAtSource) {
 		return
 	}
 	project := p.openProject(ctx, local, there)
@@ -56,6 +56,7 @@ func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 	t.alignShared()
 	t.outdateOutputs(project.inProject(renewals), earlier)
 	t.carry()
+	t.warn("both sides have written these files, so the destination may mix two builds; run make -B there to be sure", t.builtOnBothSides())
 	for _, s := range t.shared {
 		if s.to == nil || s.renews || t.rewritten[s.path] || !s.time.Equal(s.to.modified) {
 			p.touches = append(p.touches, *s)
@@ -261,10 +262,12 @@ func (t *timing) outdateOutputs(renewals changedEntries, earlier map[int64]time.
 	if len(outputs) == 0 {
 		return
 	}
+	ofSources := maps.Clone(earlier)
+	t.spreadRenewals(renewals, earlier)
 	newer := t.outdatedAtSource(outputs, renewals, earlier)
 	own := t.project.ownChanges()
 	maps.Copy(newer, t.project.targets.NewerPrerequisites(withoutTimes(outputs), own))
-	maps.Copy(newer, t.builtBeforeRenewal(except(outputs, newer), earlier))
+	maps.Copy(newer, t.builtBeforeRenewal(except(outputs, newer), ofSources))
 	maps.Copy(newer, t.withoutSideFiles(except(outputs, newer)))
 	maps.Copy(newer, t.withoutOwnEdits(except(outputs, newer), own))
 	for len(newer) > 0 {
