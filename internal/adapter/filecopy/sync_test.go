@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,11 +21,12 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/format/makefile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-// runner lists the files a and b, each with the content "new", and sends archive for them.
+// runner lists the files a and b, each with the content "new", and sends archive for them. It has no Makefile.
 type runner struct {
 	skerryv1connect.UnimplementedFileServiceHandler
 	archive []byte
@@ -49,7 +51,8 @@ type runner struct {
 
 func (r runner) DownloadFile(_ context.Context, req *connect.Request[skerryv1.DownloadFileRequest], out *connect.ServerStream[skerryv1.DownloadFileResponse]) error {
 	out.ResponseHeader().Set(skerryv1.HeaderWorkspace, r.id)
-	if req.Msg.Manifest && req.Msg.Snapshot != "" && r.expired {
+	isMakefile := slices.Contains(makefile.UsualNames(), path.Base(req.Msg.Path))
+	if isMakefile || req.Msg.Manifest && req.Msg.Snapshot != "" && r.expired {
 		return connect.NewError(connect.CodeNotFound, io.EOF)
 	}
 	out.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: &skerryv1.FileInfo{Path: req.Msg.Path, Type: r.kind}}, RunningExecutions: r.running, Snapshot: "s"})
