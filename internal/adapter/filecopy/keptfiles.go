@@ -22,26 +22,6 @@ func (p *planner) keptFiles() (kept []step) {
 	return kept
 }
 
-// builtOnBothSides returns the outputs and possible side files that both sides have written since the last sync.
-// The destination then has parts of two builds, and times cannot always say which parts fit together.
-func (t *timing) builtOnBothSides() (files []*step) {
-	if !t.hasBuildFiles || t.Revert {
-		return nil
-	}
-	for _, s := range t.changed {
-		if t.overwrites[s.path] { // even a prerequisite without a rule may be the side file of a stamp
-			files = append(files, s)
-		}
-	}
-	losesPrerequisite := slices.ContainsFunc(t.deletions, func(s step) bool { return t.project.mayNeed(s.path) })
-	for _, s := range t.keptFiles() {
-		if !t.project.isSource(s.path) && (s.isNewerAtSource() || losesPrerequisite) {
-			files = append(files, &s)
-		}
-	}
-	return files
-}
-
 // withoutSideFiles finds the outputs whose recipe may also have written a file that the sync keeps, as the recipe of a stamp
 // or a log does. It returns the time of a prerequisite for each, and warns.
 func (t *timing) withoutSideFiles(outputs map[string]*step) map[string]time.Time {
@@ -51,7 +31,7 @@ func (t *timing) withoutSideFiles(outputs map[string]*step) map[string]time.Time
 	atSource := t.sourceTimes()
 	kept := t.findSideFiles(outputs, atSource)
 	written := map[string]time.Time{}
-	for file, s := range outputs {
+	for file, s := range except(outputs, t.editedByHand(outputs, atSource)) {
 		sideFile := kept.newestRewritten
 		if t.mayDifferAtDest(s) {
 			sideFile = kept.newest
@@ -77,6 +57,20 @@ func (t *timing) withoutSideFiles(outputs map[string]*step) map[string]time.Time
 	t.warn("make may rebuild these copied outputs, because their recipes may also write "+firstNames(kept.paths)+", which only the destination has changed or deleted",
 		among(outputs, written))
 	return t.project.targets.NewerPrerequisites(withoutTimes(written), t.plannedTimes())
+}
+
+// editedByHand returns those outputs that only the source has changed, although make had no reason to rebuild them.
+func (t *timing) editedByHand(outputs map[string]*step, atSource changedEntries) map[string]time.Time {
+	edited := map[string]time.Time{}
+	for file, s := range outputs {
+		if s.to != nil && !t.mayDifferAtDest(s) && t.project.targets.HasCertainRules(file) {
+			edited[file] = s.to.modified
+		}
+	}
+	for file := range t.project.targets.NewerPrerequisites(edited, atSource) {
+		delete(edited, file)
+	}
+	return edited
 }
 
 // sideFiles describes the kept entries that the recipes of other files may write.
@@ -170,13 +164,16 @@ func (t *timing) withoutOwnEdits(outputs map[string]*step, own changedEntries) m
 }
 
 // builtBeforeRenewal finds the outputs that the source has built between the destination's edit of a file and that file's arrival.
-// If only make can compute a prerequisite, they may be outdated there. It returns the time of the edit for each.
+// If only make can compute a prerequisite, they may be outdated there. It returns the time of the edit for each, and warns.
 func (t *timing) builtBeforeRenewal(outputs map[string]*step, earlier map[int64]time.Time) map[string]time.Time {
 	if !t.project.targets.NeedsUnknown() || len(earlier) == 0 {
 		return nil
 	}
 	found := map[string]time.Time{}
 	for file := range t.project.targets.NewerPrerequisites(withoutTimes(outputs), t.plannedTimes()) {
+		if t.project.targets.HasCertainRules(file) {
+			continue
+		}
 		built := outputs[file].time
 		for renewal, edited := range earlier {
 			isBetween := !built.Before(edited) && built.UnixNano() < renewal
@@ -185,6 +182,7 @@ func (t *timing) builtBeforeRenewal(outputs map[string]*step, earlier map[int64]
 			}
 		}
 	}
+	t.warn("make may rebuild these copied outputs, because they were built before the destination's edits had arrived", among(outputs, found))
 	return found
 }
 

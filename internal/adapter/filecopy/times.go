@@ -56,7 +56,7 @@ func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 	t.alignShared()
 	t.outdateOutputs(project.inProject(renewals), earlier)
 	t.carry()
-	t.warn("both sides have written these files, so the destination may mix two builds; run make -B there to be sure", t.builtOnBothSides())
+	t.warnOfKeptFiles()
 	for _, s := range t.shared {
 		if s.to == nil || s.renews || t.rewritten[s.path] || !s.time.Equal(s.to.modified) {
 			p.touches = append(p.touches, *s)

@@ -44,6 +44,8 @@ type parser struct {
 	targets, prerequisites []string
 	// rules has those of them that are in the text and outside conditionals, in pairs.
 	rules []rule
+	// otherTargets has the unexpanded targets that may have prerequisites besides those in rules.
+	otherTargets []string
 	// onlyCertain makes an expansion leave out the names that are only possible.
 	onlyCertain bool
 	// phony has the unexpanded words that are declared to be no files, and suffixes has those of .SUFFIXES.
@@ -182,6 +184,8 @@ func (p *parser) addRule(s statement) {
 		if !p.variables.inBlock() {
 			p.rules = append(p.rules, r)
 			p.recipeFollows = true
+		} else {
+			p.otherTargets = append(p.otherTargets, r.targets)
 		}
 		p.targets = append(p.targets, r.targets)
 		p.prerequisites = append(p.prerequisites, r.prerequisites)
@@ -239,6 +243,7 @@ func runsUnreadMakefile(command string) bool {
 // addUnknownRules stands for rules that only make can read.
 func (p *parser) addUnknownRules() {
 	p.targets = append(p.targets, anyText)
+	p.otherTargets = append(p.otherTargets, anyText)
 	p.prerequisites = append(p.prerequisites, anyText)
 }
 
@@ -247,6 +252,7 @@ func (p *parser) include(directive, files string) {
 		suffix := path.Ext(strings.TrimRight(file, anyText))
 		if suffix == ".d" { // a compiler's list of headers
 			p.prerequisites = append(p.prerequisites, headers, anyText)
+			p.otherTargets = append(p.otherTargets, anyText)
 		}
 		if suffix == ".d" || p.included[file] {
 			continue

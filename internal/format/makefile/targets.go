@@ -49,6 +49,11 @@ type Targets struct {
 	// inputs is needed without the prerequisites of goals. inputsUnknown is set if it may lack a path.
 	inputs        pathSet
 	inputsUnknown bool
+	// uncertain has the targets with a prerequisite that NewerPrerequisites does not see. allUncertain is set if it may lack one.
+	uncertain    pathSet
+	allUncertain bool
+	// words has the parts of the Makefiles that may be base names.
+	words map[string]bool
 	// vague has the directories below which any file may be a target.
 	vague map[string]bool
 	// needsUnknown is set if only make can compute a prerequisite, and needsAbsolute if one has an absolute path.
@@ -86,8 +91,8 @@ func isOtherBuildFile(name string) bool {
 
 // Read returns the targets of some build files.
 func Read(tree Tree, buildFiles []string) *Targets {
-	t := &Targets{tree: tree, named: newPathSet(), needed: newPathSet(), inputs: newPathSet(),
-		vague: map[string]bool{}, makeDirs: map[string]bool{}, opened: map[string]bool{}}
+	t := &Targets{tree: tree, named: newPathSet(), needed: newPathSet(), inputs: newPathSet(), uncertain: newPathSet(),
+		words: map[string]bool{}, vague: map[string]bool{}, makeDirs: map[string]bool{}, opened: map[string]bool{}}
 	var others []string
 	for _, file := range slices.SortedFunc(slices.Values(buildFiles), topFirst) {
 		dir, name := path.Dir(file), path.Base(file)
@@ -128,6 +133,7 @@ func (t *Targets) addUnread(dir string) {
 	t.vague[dir] = true
 	t.needsUnknown = true
 	t.inputsUnknown = true
+	t.allUncertain = true
 }
 
 // addMakefile adds the rules of a Makefile, which make may run in any of workDirs. Those that only make can read may build any file below top.
@@ -149,6 +155,10 @@ func (t *Targets) addMakefile(file, top string, workDirs []string) {
 	if !t.inputs.addAll(workDirs, r.inputs) {
 		t.inputsUnknown = true
 	}
+	// NewerPrerequisites takes make to run in the Makefile's own directory.
+	if len(workDirs) > 1 || !t.uncertain.addAll(workDirs, r.parser.uncertainTargets()) {
+		t.allUncertain = true
+	}
 	t.parsed = append(t.parsed, parsedMakefile{dir, r.parser})
 	t.needsAbsolute = t.needsAbsolute || slices.Contains(r.prerequisites, absolute)
 }
@@ -169,6 +179,7 @@ func (t *Targets) readText(file string) (string, error) {
 	if t.text > maxText {
 		return "", errTooLarge
 	}
+	t.addWords(string(text))
 	return string(text), err
 }
 

@@ -1,0 +1,48 @@
+package makefile
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func readMakefile(t *testing.T, text string) *Targets {
+	t.Helper()
+	dir := t.TempDir()
+	write(t, filepath.Join(dir, "Makefile"), text+"\n")
+	return Read(openDir(t, dir), []string{"Makefile"})
+}
+
+func TestOnlyTheTargetsOfAComputedPrerequisiteAreUncertain(t *testing.T) {
+	const known = "known: in $(wildcard *.csv)\n\ttrue\n"
+	for _, c := range []struct{ text, certain, uncertain string }{
+		{"out: $(shell cat list)\n\ttrue", "known", "out"},
+		{"D := $(shell find data)\nout: in\n\ttrue\nout: $(D:.csv=.tsv)", "known", "out"},
+		{"%.png: %.csv $(shell cat list)\n\ttrue", "known", "a.png sub/a.png"},
+		{"ifdef A\nout: in\nendif", "known", "out"},
+		{"$(shell echo known): other", "", "known out"},
+		{"-include a.d", "", "known out"},
+		{"include missing.mk", "", "known out"},
+		{"$(eval known: other)", "", "known"},
+		{".SUFFIXES: .csv .png\n.csv.png:\n\ttrue", "", "a.png"},
+		{".PHONY: all\n.DELETE_ON_ERROR:\nall: $(shell cat list)", "known", ""},
+	} {
+		targets := readMakefile(t, known+c.text)
+		for files, want := range map[string]bool{c.certain: true, c.uncertain: false} {
+			for file := range strings.FieldsSeq(files) {
+				if got := targets.HasCertainRules(file); got != want {
+					t.Errorf("%q: HasCertainRules(%s) = %t", c.text, file, got)
+				}
+			}
+		}
+	}
+}
+
+func TestAScriptOfARecipeMayShapeIt(t *testing.T) {
+	targets := readMakefile(t, "TOOL=bin/tool.py\nout: in\n\t@./sum.sh <in >$@; $(TOOL)")
+	for file, want := range map[string]bool{"Makefile": true, "sum.sh": true, "bin/tool.py": true, "README.md": false, "data/a.csv": false} {
+		if got := targets.MayShapeRecipes(file); got != want {
+			t.Errorf("MayShapeRecipes(%s) = %t", file, got)
+		}
+	}
+}
