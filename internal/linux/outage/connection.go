@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/linux/lease"
 )
 
 const (
@@ -74,10 +76,14 @@ func (c *connection) peek() string {
 	return string(buf[:max(n, 0)])
 }
 
-// describe returns "" if the daemon would not have served it either.
+// describe returns "" if the daemon would not have served it either. It also does for a lease's proxy,
+// which keeps trying, and whose caller has a connection of its own.
 func (c *connection) describe(allowed hosts) string {
 	switch c.kind {
 	case Lease:
+		if q, err := lease.ParseRequest([]byte(c.peek())); err == nil && q.Stage == lease.Fetch {
+			return ""
+		}
 		return "a call of skerry-lease"
 	case Direct:
 		return "a direct connection"

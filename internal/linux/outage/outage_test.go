@@ -1,14 +1,17 @@
 package outage
 
 import (
+	"encoding/json"
 	"net/netip"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/net/dns/dnsmessage"
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/lease"
 	"skerry.internal/internal/linux/sandboxnet"
 )
 
@@ -118,6 +121,28 @@ func TestWhenAConnectionHasFailed(t *testing.T) {
 		}
 		conn.close()
 		_ = unix.Close(ends[1])
+	}
+}
+
+func TestOnlyACallerThatLeavesFailsALease(t *testing.T) {
+	for stage, isFailure := range map[lease.Stage]bool{lease.Queue: true, lease.Verdict: true, lease.Fetch: false} {
+		ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		request, err := json.Marshal(lease.Request{Stage: stage, Key: strings.Repeat("ab", 16), Count: 1, User: "0:0", Args: []string{"true"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		s := standIn{log: &Log{Dir: t.TempDir()}, conns: []*connection{newConnection(Lease, ends[0])}}
+		_, _ = unix.Write(ends[1], request)
+		_, _ = unix.Read(ends[1], make([]byte, lease.MaxMessage))
+		_ = unix.Close(ends[1])
+		s.step()
+		if found := Find(began, time.Time{}, s.log.Dir); (found != "") != isFailure || len(s.conns) > 0 {
+			t.Errorf("%s: found %q, and %d connections wait", stage, found, len(s.conns))
+		}
 	}
 }
 
