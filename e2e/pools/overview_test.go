@@ -90,6 +90,8 @@ func (o *overview) submit(m devtest.Machines, options *skerryv1.RunOptions, stat
 }
 
 // Each runner's first fake chip has a utilization of 0, and the others are busy.
+//
+//skerry:test exempt=restarted: it reads the coordinator's counters, and a restart can precede their scrape
 func TestOverviewAnswersAnAdminsQuestions(t *testing.T) {
 	t.Parallel()
 	pool := &skerryv1.PoolSpec{Name: "npu", Slots: 1, MaxPilots: 1, MaxTimeoutS: 3600, Npus: 4}
@@ -165,6 +167,7 @@ func TestOverviewAnswersAnAdminsQuestions(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=restarted: it reads the coordinator's counters, and a restart can precede their scrape
 func TestOverviewOfAGangAndABrokenPool(t *testing.T) {
 	t.Parallel()
 	const config = "network: {policies: {fabric: {host: true, interface: lo}}}\nnpu: {drivers: [fake], fake: 1}\n"

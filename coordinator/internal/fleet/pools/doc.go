@@ -16,7 +16,8 @@
 //
 // Plan. In the scheduler's order, a pure function gives each workspace's next request a pilot with room, or packs it
 // onto pilots that a pool could start. Their number is the demand. An ordered request stays
-// held until its turn.
+// held until its turn. A new leader counts an execution on its pilot before it has verified it, and takes a
+// pilot with unknown commands for full until it has read all storage runners.
 //
 // Instances. The queue of starts says which of them want a pilot, and how many wait. Each plan reads that.
 //

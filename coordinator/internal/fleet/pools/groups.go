@@ -31,7 +31,8 @@ func (f *fleet) usable(view state.Reader, pool string) (pilots []*machine) {
 			starting[p.GetGroup()] = starting[p.GetGroup()] || f.stateOf(view, p) == skerryv1.PilotPending
 			continue
 		}
-		m.group, m.Nodes, m.occupied = p.GetGroup(), sizes[p.GetGroup()], l.Running.Load()+l.Queued.Load() > 0 || hasInstances(l)
+		m.commands = l.Running.Load() + l.Queued.Load()
+		m.group, m.Nodes, m.occupied = p.GetGroup(), sizes[p.GetGroup()], m.commands > 0 || hasInstances(l)
 		if m.Name == m.group { // it comes first, so that it gets rank 0
 			i := slices.IndexFunc(append(pilots, m), func(other *machine) bool { return other.group == m.group })
 			pilots = slices.Insert(pilots, i, m)

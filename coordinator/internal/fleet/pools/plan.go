@@ -41,6 +41,8 @@ type machine struct {
 	size, used amount
 	// occupied: it has work that used may not show, such as an instance.
 	occupied bool
+	// commands counts the running and queued ones in its last report.
+	commands uint32
 }
 
 // machineOf describes a new pilot of a pool.

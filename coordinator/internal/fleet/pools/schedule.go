@@ -77,6 +77,7 @@ func (s *poolRound) schedule(ctx context.Context) {
 	}
 	forInstances, demands := s.instanceClaims()
 	s.chargeRanks(pilots)
+	s.chargeUnread(pilots)
 	outcomes, needs := plan(append(claims, forInstances...), pilots, offers)
 	for i, e := range next {
 		s.act(ctx, e, claims[i], outcomes[i])
@@ -114,6 +115,20 @@ func (s *poolRound) survey() (pilots []*machine, offers []offer) {
 	return pilots, offers
 }
 
+// chargeUnread takes a pilot for full if it has more commands than the leader knows, while a storage runner's
+// executions are unread. The leader cannot know what those commands use.
+func (s *poolRound) chargeUnread(pilots []*machine) {
+	isUnread := func(r *raftlogv1.Runner) bool { return s.queue.loaded[r.GetName()] == nil }
+	if !slices.ContainsFunc(s.view.StorageRunners(), isUnread) {
+		return
+	}
+	for _, m := range pilots {
+		if m.commands > m.used.slots {
+			m.used = m.size
+		}
+	}
+}
+
 func (s *poolRound) line(id string) *line {
 	if s.lines[id] == nil {
 		s.lines[id] = &line{ws: s.view.Workspace(id)}
@@ -133,6 +148,7 @@ func (s *poolRound) add(ctx context.Context, e *entry) {
 	l := s.line(e.GetWorkspace())
 	switch from := e.phase; {
 	case from == changing:
+		s.charge(e.pilot, e.Held) // an unverified one may be running; the job that sends a waiting one has its reservation
 		l.blocked = true
 	case from == waiting:
 		if why := revoked(s.view, e, s.store.Now()); why != "" {
