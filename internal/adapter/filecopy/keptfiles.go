@@ -1,6 +1,7 @@
 package filecopy
 
 import (
+	"maps"
 	"path"
 	"slices"
 	"time"
@@ -63,11 +64,14 @@ func (t *timing) withoutSideFiles(outputs map[string]*step) map[string]time.Time
 func (t *timing) editedByHand(outputs map[string]*step, atSource changedEntries) map[string]time.Time {
 	edited := map[string]time.Time{}
 	for file, s := range outputs {
-		if s.to != nil && !t.mayDifferAtDest(s) && t.project.targets.HasCertainRules(file) {
+		if s.to != nil && !t.mayDifferAtDest(s) {
 			edited[file] = s.to.modified
 		}
 	}
 	for file := range t.project.targets.NewerPrerequisites(edited, atSource) {
+		delete(edited, file)
+	}
+	for file := range t.project.targets.Uncertain(maps.Keys(edited)) {
 		delete(edited, file)
 	}
 	return edited
@@ -164,25 +168,31 @@ func (t *timing) withoutOwnEdits(outputs map[string]*step, own changedEntries) m
 }
 
 // builtBeforeRenewal finds the outputs that the source has built between the destination's edit of a file and that file's arrival.
-// If only make can compute a prerequisite, they may be outdated there. It returns the time of the edit for each, and warns.
+// Those with an unseen prerequisite may be outdated there. It returns the time of the edit for each that has a recipe, and warns of all.
 func (t *timing) builtBeforeRenewal(outputs map[string]*step, earlier map[int64]time.Time) map[string]time.Time {
-	if !t.project.targets.NeedsUnknown() || len(earlier) == 0 {
-		return nil
-	}
-	found := map[string]time.Time{}
-	for file := range t.project.targets.NewerPrerequisites(withoutTimes(outputs), t.plannedTimes()) {
-		if t.project.targets.HasCertainRules(file) {
-			continue
-		}
-		built := outputs[file].time
+	between := map[string]time.Time{}
+	for file, s := range outputs {
 		for renewal, edited := range earlier {
-			isBetween := !built.Before(edited) && built.UnixNano() < renewal
-			if other, known := found[file]; isBetween && (!known || edited.Before(other)) {
-				found[file] = edited
+			isBetween := !s.time.Before(edited) && s.time.UnixNano() < renewal
+			if other, known := between[file]; isBetween && (!known || edited.Before(other)) {
+				between[file] = edited
 			}
 		}
 	}
+	if len(between) == 0 {
+		return nil
+	}
+	found := map[string]time.Time{}
+	var withoutRecipe []*step
+	for file, hasRecipe := range t.project.targets.Uncertain(maps.Keys(between)) {
+		if hasRecipe {
+			found[file] = between[file]
+		} else {
+			withoutRecipe = append(withoutRecipe, outputs[file])
+		}
+	}
 	t.warn("make may rebuild these copied outputs, because they were built before the destination's edits had arrived", among(outputs, found))
+	t.warn("make may miss the destination's edits, because these copied files are newer; touch the edited files", withoutRecipe)
 	return found
 }
 

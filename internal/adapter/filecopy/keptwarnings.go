@@ -1,10 +1,8 @@
 package filecopy
 
 import (
-	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"skerry.internal/internal/format/makefile"
 )
@@ -17,9 +15,6 @@ func (t *timing) warnOfKeptFiles() {
 	}
 	t.warn("both sides have written these files, so the destination may mix two builds; run make -B there to be sure", t.builtOnBothSides())
 	t.warn("the destination may have built these files from one that the sync deletes; run make -B there to be sure", t.builtFromDeleted())
-	if parts := t.arrivingRecipeParts(); len(parts) > 0 {
-		t.warn("make may not rebuild these outputs for the change of "+firstNames(parts)+"; delete them at the destination if their recipe has changed or failed", t.builtByOldRecipes())
-	}
 	t.warn("make may miss the copied headers, because the destination has deleted these lists of headers; run make -B there", t.deletedHeaderLists())
 }
 
@@ -51,44 +46,6 @@ func (t *timing) builtFromDeleted() []*step {
 		return nil
 	}
 	return t.keptOutputs()
-}
-
-// arrivingRecipeParts returns the copied files that can change what a recipe does, although no known rule needs them.
-func (t *timing) arrivingRecipeParts() (paths []string) {
-	for _, s := range t.changed {
-		if s.from.isDir() || t.project.needs(s.path) || t.project.names(s.path) {
-			continue
-		}
-		if !t.project.mayNeed(s.path) || t.project.targets.MayShapeRecipes(path.Join(t.project.synced, s.path)) {
-			paths = append(paths, s.path)
-		}
-	}
-	slices.Sort(paths)
-	return paths
-}
-
-// builtByOldRecipes returns the kept targets that stay up to date, although the source's version of them may be outdated.
-// rsync would copy that version, and make would run the recipe again.
-func (t *timing) builtByOldRecipes() (targets []*step) {
-	kept, atSource, atDest := map[string]*step{}, map[string]time.Time{}, map[string]time.Time{}
-	for _, s := range t.keptOutputs() {
-		if file := path.Join(t.project.synced, s.path); t.project.names(s.path) {
-			kept[file] = s
-			atSource[file] = s.from.modified
-			atDest[file] = s.to.modified
-		}
-	}
-	if len(kept) == 0 {
-		return nil
-	}
-	sourceTimes := t.sourceTimes()
-	outdated := t.project.targets.NewerPrerequisites(atSource, sourceTimes)
-	for file, s := range except(kept, t.project.targets.NewerPrerequisites(atDest, sourceTimes)) {
-		if _, isOutdated := outdated[file]; isOutdated || !t.project.targets.HasCertainRules(file) {
-			targets = append(targets, s)
-		}
-	}
-	return targets
 }
 
 // deletedHeaderLists returns the .d files that the destination has deleted without their compiled files, if a header arrives.

@@ -54,6 +54,7 @@ func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 	missed := slices.Concat(t.renewSources(), t.hiddenByKept())
 	t.warn("make may miss the copied files, because the destination has newer changes or runs a command; touch those that are sources, and sync again", missed)
 	t.alignShared()
+	t.followRecipes()
 	t.outdateOutputs(project.inProject(renewals), earlier)
 	t.carry()
 	t.warnOfKeptFiles()

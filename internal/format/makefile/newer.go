@@ -33,7 +33,15 @@ type Times interface {
 // A guess would do harm: a source that gets an old time is not rebuilt, and so make ignores its new content.
 // Rules in conditionals, names that only make can compute and targets without a recipe therefore have no effect.
 func (t *Targets) NewerPrerequisites(files map[string]time.Time, times Times) map[string]time.Time {
-	s := ruleSearch{tree: t.tree, times: times, candidates: files, found: map[string]time.Time{}, hasRecipe: map[string]bool{}, newest: map[string]time.Time{}}
+	s := t.search(files, times)
+	s.applyBuiltInRules(t.makeDirs)
+	maps.DeleteFunc(s.found, func(file string, _ time.Time) bool { return !s.hasRecipe[file] })
+	return s.found
+}
+
+// search applies the Makefiles' own rules.
+func (t *Targets) search(files map[string]time.Time, times Times) *ruleSearch {
+	s := &ruleSearch{tree: t.tree, times: times, candidates: files, found: map[string]time.Time{}, hasRecipe: map[string]bool{}, newest: map[string]time.Time{}}
 	for _, m := range t.parsed {
 		m.parser.remaining = maxExpansion * m.parser.size
 		m.parser.onlyCertain = true
@@ -41,9 +49,7 @@ func (t *Targets) NewerPrerequisites(files map[string]time.Time, times Times) ma
 			s.applyRule(m.dir, m.parser, r)
 		}
 	}
-	s.applyBuiltInRules(t.makeDirs)
-	maps.DeleteFunc(s.found, func(file string, _ time.Time) bool { return !s.hasRecipe[file] })
-	return s.found
+	return s
 }
 
 // parsedMakefile is a Makefile with the files that it includes.

@@ -1,21 +1,52 @@
 package makefile
 
 import (
+	"iter"
 	"path"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 )
 
-// HasCertainRules reports whether NewerPrerequisites sees all prerequisites of a file.
-func (t *Targets) HasCertainRules(file string) bool {
-	return !t.allUncertain && !t.uncertain.has(file)
+// scriptSuffixes are those of the programs that a recipe's script may load.
+var scriptSuffixes = []string{".py", ".sh", ".bash", ".R", ".r", ".jl", ".pl", ".awk", ".rb", ".js", ".m", ".sql"}
+
+// Uncertain returns those of some files that may have a prerequisite which NewerPrerequisites does not see:
+// a computed one, or one behind an intermediate file that make has deleted. Each value says whether the file is known to have a recipe.
+func (t *Targets) Uncertain(files iter.Seq[string]) map[string]bool {
+	candidates := map[string]time.Time{}
+	for file := range files {
+		candidates[file] = time.Time{}
+	}
+	present := t.search(candidates, missingTargets{})
+	present.applyBuiltInRules(t.makeDirs)
+	behindMissing := t.search(candidates, missingTargets{t}).found
+	uncertain := map[string]bool{}
+	for file := range candidates {
+		if t.allUncertain || t.uncertain.has(file) || !behindMissing[file].IsZero() {
+			uncertain[file] = present.hasRecipe[file]
+		}
+	}
+	return uncertain
 }
 
-// MayShapeRecipes reports whether a file is a build file, or one of them has its base name, as a recipe has its script's.
+// missingTargets is a Times in which only the targets that the tree lacks have a time. In the zero value, none has.
+type missingTargets struct{ targets *Targets }
+
+func (missingTargets) Names(string) []string { return nil }
+
+func (m missingTargets) Time(file string) time.Time {
+	if m.targets == nil || !m.targets.Names(file) || m.targets.tree.Has(file) {
+		return time.Time{}
+	}
+	return time.Now()
+}
+
+// MayShapeRecipes reports whether a file is a build file or a script, or a Makefile has its base name.
 func (t *Targets) MayShapeRecipes(file string) bool {
 	name := path.Base(file)
-	return t.opened[file] || IsBuildFile(name) || t.words[name]
+	return t.opened[file] || IsBuildFile(name) || slices.Contains(scriptSuffixes, path.Ext(name)) || t.words[name]
 }
 
 // addWords notes the parts of a Makefile's text that may be base names.

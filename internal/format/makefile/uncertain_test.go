@@ -2,6 +2,7 @@ package makefile
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -13,13 +14,16 @@ func readMakefile(t *testing.T, text string) *Targets {
 	return Read(openDir(t, dir), []string{"Makefile"})
 }
 
-func TestOnlyTheTargetsOfAComputedPrerequisiteAreUncertain(t *testing.T) {
+func TestOnlyTheTargetsOfAnUnseenPrerequisiteAreUncertain(t *testing.T) {
 	const known = "known: in $(wildcard *.csv)\n\ttrue\n"
 	for _, c := range []struct{ text, certain, uncertain string }{
 		{"out: $(shell cat list)\n\ttrue", "known", "out"},
 		{"D := $(shell find data)\nout: in\n\ttrue\nout: $(D:.csv=.tsv)", "known", "out"},
 		{"%.png: %.csv $(shell cat list)\n\ttrue", "known", "a.png sub/a.png"},
 		{"ifdef A\nout: in\nendif", "known", "out"},
+		{"ifdef A\nD = a\nelse\nD = b\nendif\nout: $(D)/in\n\ttrue", "known", "out"},
+		{"out: mid\n\ttrue\nmid: in\n\ttrue", "known mid", "out"},
+		{"%.png: %.mid\n\ttrue\n%.mid: in\n\ttrue", "known", "a.png"},
 		{"$(shell echo known): other", "", "known out"},
 		{"-include a.d", "", "known out"},
 		{"include missing.mk", "", "known out"},
@@ -30,8 +34,8 @@ func TestOnlyTheTargetsOfAComputedPrerequisiteAreUncertain(t *testing.T) {
 		targets := readMakefile(t, known+c.text)
 		for files, want := range map[string]bool{c.certain: true, c.uncertain: false} {
 			for file := range strings.FieldsSeq(files) {
-				if got := targets.HasCertainRules(file); got != want {
-					t.Errorf("%q: HasCertainRules(%s) = %t", c.text, file, got)
+				if got := targets.Uncertain(slices.Values([]string{file})); (len(got) == 0) != want {
+					t.Errorf("%q: Uncertain(%s) = %v", c.text, file, got)
 				}
 			}
 		}
@@ -39,8 +43,8 @@ func TestOnlyTheTargetsOfAComputedPrerequisiteAreUncertain(t *testing.T) {
 }
 
 func TestAScriptOfARecipeMayShapeIt(t *testing.T) {
-	targets := readMakefile(t, "TOOL=bin/tool.py\nout: in\n\t@./sum.sh <in >$@; $(TOOL)")
-	for file, want := range map[string]bool{"Makefile": true, "sum.sh": true, "bin/tool.py": true, "README.md": false, "data/a.csv": false} {
+	targets := readMakefile(t, "TOOL=bin/tool\nout: in\n\t@./sum.sh <in >$@; $(TOOL)")
+	for file, want := range map[string]bool{"Makefile": true, "sum.sh": true, "bin/tool": true, "lib/util.py": true, "README.md": false, "data/a.csv": false} {
 		if got := targets.MayShapeRecipes(file); got != want {
 			t.Errorf("MayShapeRecipes(%s) = %t", file, got)
 		}
