@@ -71,6 +71,8 @@ func TestWorkIsRefusedBeforeTheDiskIsFull(t *testing.T) {
 
 // A command fills the disk with what only lies in its workspace: it cannot be
 // committed, and nothing else may run there. Its agent makes room by itself.
+//
+//skerry:test exempt=restarted: it fills the disk that has the file in which a new daemon tells the test that it is ready
 func TestAFullDiskIsMendedByItsAgent(t *testing.T) {
 	small, err := os.MkdirTemp("", "small-disk-")
 	if err != nil {

@@ -21,7 +21,7 @@ func TestRemoteCacheOfARunner(t *testing.T) {
 	if err := os.WriteFile(token, []byte(secret), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	d := devtest.New(t, "SKERRY_RUNNERD_REAPI_LISTEN=127.0.0.1:0", "SKERRY_RUNNERD_REAPI_TOKEN_FILE="+token)
+	d := devtest.New(t, "SKERRY_RUNNERD_REAPI_LISTEN="+devtest.FreePort(t), "SKERRY_RUNNERD_REAPI_TOKEN_FILE="+token)
 	m := d.Said(`remote cache served" address=(\S+)`)
 	conn, err := grpc.NewClient(m[1], grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
