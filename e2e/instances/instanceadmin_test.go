@@ -143,6 +143,7 @@ func TestI10TheAdviceOfAStorageQuotaFreesImages(t *testing.T) {
 	d.Prints(ann.Token, `^ID .*\n\S+ +kept .*$`, "image", "list", "--all")
 }
 
+//skerry:test exempt=restarted: it fills the disk that has the file in which a new daemon tells the test that it is ready
 func TestI10DeletionsFreeAFullDiskImmediately(t *testing.T) {
 	t.Parallel()
 	d := devtest.NewDevOnTmpfs(t, "300m", "SKERRY_RUNNERD_STORE_MIN_FREE=50M")

@@ -159,6 +159,7 @@ func scrape(t *testing.T, d *devtest.Dev, name string) string {
 	return value
 }
 
+//skerry:test exempt=restarted: it fills the disk that has the file in which a new daemon tells the test that it is ready
 func TestACommandCanBeCancelledOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	d := devtest.NewDevOnTmpfs(t, "200m", "SKERRY_RUNNERD_STORE_MIN_FREE=16MiB")
