@@ -102,6 +102,43 @@ func (t *timing) newestKeptEntry() time.Time {
 	return newest
 }
 
+// renewBuiltInputs renews an arriving output, such as fetched data, if a target that the sync keeps needs it and would stay up to date.
+// It warns where that is not safe.
+func (t *timing) renewBuiltInputs() {
+	if len(t.report.Edited) == 0 {
+		return
+	}
+	final, inputs, byTime := t.plannedTimes(), newChangedEntries(), map[int64][]*step{}
+	for _, s := range t.changed {
+		file := path.Join(t.project.synced, s.path)
+		willBeRebuilt := t.outdated[s.path] && s.to != nil
+		switch {
+		case s.renews, willBeRebuilt:
+			final.add(file, time.Now())
+		case s.from.mode.IsRegular() && t.project.names(s.path):
+			inputs.add(file, s.time)
+			byTime[s.time.UnixNano()] = append(byTime[s.time.UnixNano()], s)
+		}
+	}
+	if len(byTime) == 0 {
+		return
+	}
+	kept := t.project.ownChanges().times
+	for file := range t.project.targets.NewerPrerequisites(kept, final) {
+		delete(kept, file)
+	}
+	var missed []*step
+	for _, modified := range t.project.targets.NewerPrerequisites(withoutTimes(kept), inputs) {
+		for _, s := range byTime[modified.UnixNano()] {
+			if s.renews = !t.outdated[s.path] && t.mayCarry(s); !s.renews {
+				missed = append(missed, s)
+			}
+		}
+		delete(byTime, modified.UnixNano())
+	}
+	t.warn("make may miss these copied outputs, because the destination has built newer files from others; run make -B there to be sure", missed)
+}
+
 // carry renews the entries that arrive with a renewed source and are newer, so that all keep their order.
 func (t *timing) carry() {
 	renewed := slices.DeleteFunc(slices.Clone(t.changed), func(s *step) bool { return !s.renews })

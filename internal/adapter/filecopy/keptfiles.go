@@ -191,8 +191,8 @@ func (t *timing) builtBeforeRenewal(outputs map[string]*step, earlier map[int64]
 			withoutRecipe = append(withoutRecipe, outputs[file])
 		}
 	}
-	t.warn("make may rebuild these copied outputs, because they were built before the destination's edits had arrived", among(outputs, found))
-	t.warn("make may miss the destination's edits, because these copied files are newer; touch the edited files", withoutRecipe)
+	t.warn("make may rebuild these copied outputs, over any hand edit, because they were built before the destination's edits had arrived", among(outputs, found))
+	t.warn("make may miss the destination's edits; touch the files that were edited there, so that they are newer than these outputs", withoutRecipe)
 	return found
 }
 

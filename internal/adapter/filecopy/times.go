@@ -56,6 +56,7 @@ func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 	t.alignShared()
 	t.followRecipes()
 	t.outdateOutputs(project.inProject(renewals), earlier)
+	t.renewBuiltInputs()
 	t.carry()
 	t.warnOfKeptFiles()
 	for _, s := range t.shared {

@@ -9,8 +9,8 @@ import (
 	"unicode"
 )
 
-// scriptSuffixes are those of the programs that a recipe's script may load.
-var scriptSuffixes = []string{".py", ".sh", ".bash", ".R", ".r", ".jl", ".pl", ".awk", ".rb", ".js", ".m", ".sql"}
+// scriptSuffixes are those of the programs and settings that a recipe's script may load.
+var scriptSuffixes = []string{".py", ".sh", ".bash", ".R", ".r", ".jl", ".pl", ".awk", ".rb", ".js", ".m", ".sql", ".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf"}
 
 // Uncertain returns those of some files that may have a prerequisite which NewerPrerequisites does not see:
 // a computed one, or one behind an intermediate file that make has deleted. Each value says whether the file is known to have a recipe.
@@ -43,7 +43,7 @@ func (m missingTargets) Time(file string) time.Time {
 	return time.Now()
 }
 
-// MayShapeRecipes reports whether a file is a build file or a script, or a Makefile has its base name.
+// MayShapeRecipes reports whether a file is a build file, a script or settings, or a Makefile has its base name.
 func (t *Targets) MayShapeRecipes(file string) bool {
 	name := path.Base(file)
 	return t.opened[file] || IsBuildFile(name) || slices.Contains(scriptSuffixes, path.Ext(name)) || t.words[name]
