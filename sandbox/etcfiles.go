@@ -11,7 +11,8 @@ var publicEtc = []string{
 	"localtime", "timezone", "locale.alias", "locale.conf", "fonts", // F22
 	"os-release", "debian_version", "redhat-release", "openEuler-release",
 	"magic", "mime.types", "protocols", "services", "rpc", "ethertypes", "inputrc", "terminfo", "papersize", "gai.conf",
-	"R", "perl", "python3", "python3.9", "python3.10", "python3.11", "python3.12", "python3.13", "java-11-openjdk", "java-17-openjdk", "java-21-openjdk",
+	"R", "perl", "python3", "python3.9", "python3.10", "python3.11", "python3.12", "python3.13", "python3.14", "python3.15",
+	"java-11-openjdk", "java-17-openjdk", "java-21-openjdk", "java-25-openjdk",
 	"java", "javadoc", "jvm", "OpenCL", "vulkan", "openmpi", "pmix", "ImageMagick-6", "ImageMagick-7", "groff", "texmf",
 }
 

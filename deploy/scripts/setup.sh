@@ -6,7 +6,7 @@
 # Each NAME is a function for_NAME below: a make target's prerequisites, or a tool that tests declare.
 set -euo pipefail
 
-command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
+command -v go >/dev/null || { echo "setup: Go 1.27 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
 cd "$(dirname "$0")/../.."
 [ $# -gt 0 ] || set -- tools
 goals=$*
@@ -329,8 +329,8 @@ tool() { # directory, what it has when it is there, package
 	echo "setup: installing $3 in $tools/$1"
 	"${sudo[@]}" /usr/bin/python3 -m pip install --quiet --no-input --disable-pip-version-check --root-user-action ignore --target "$tools/$1" "$3"
 }
-uv() { tool uv bin/uv uv==0.13.9; }
-rattler() { tool rattler rattler/__init__.py py-rattler==0.28.0; }
+uv() { tool uv bin/uv uv==0.14.1; }
+rattler() { tool rattler rattler/__init__.py py-rattler==0.30.2; }
 oldest_python() { conda_tool python3.6 bin/pip python=3.6 pip=21.3; }
 python312() { conda_tool python3.12 bin/pip python=3.12 pip; }
 micromamba_program() { conda_tool micromamba bin/micromamba 'micromamba>=2'; }

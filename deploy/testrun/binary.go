@@ -128,17 +128,6 @@ func (o options) link(race bool, binaries []binary) error {
 	if err := goCommand(slices.Concat([]string{"build", "-o", binaries[0].test2json}, linkFlags, []string{"cmd/test2json"})...).Run(); err != nil {
 		return fmt.Errorf("build test2json: %w", err)
 	}
-	compile := compiler(goCommand)
-	if race {
-		dir, err := os.MkdirTemp("", "skerry-race-")
-		if err != nil {
-			return err
-		}
-		defer os.RemoveAll(dir)
-		if compile, err = raceCompiler(dir); err != nil {
-			return err
-		}
-	}
 	groups := map[string][]string{}
 	for _, b := range binaries {
 		dir := filepath.Dir(b.file)
@@ -146,7 +135,7 @@ func (o options) link(race bool, binaries []binary) error {
 	}
 	for _, dir := range slices.Sorted(maps.Keys(groups)) {
 		args := []string{"test", "-c", "-vet=off", "-o", dir + "/"} // make lint vets
-		if err := compile(slices.Concat(args, linkFlags, o.buildFlags(race), groups[dir])...).Run(); err != nil {
+		if err := goCommand(slices.Concat(args, linkFlags, o.buildFlags(race), groups[dir])...).Run(); err != nil {
 			return fmt.Errorf("build tests: %w", err)
 		}
 	}

@@ -53,7 +53,7 @@ func writeFiles(t *testing.T, files map[string]string) {
 func enterModule(t *testing.T, files map[string]string) []*goPackage {
 	t.Helper()
 	t.Chdir(t.TempDir())
-	files["go.mod"] = "module m\n\ngo 1.26\n"
+	files["go.mod"] = "module m\n\ngo 1.27\n"
 	writeFiles(t, files)
 	return indexModule(t)
 }

@@ -1,6 +1,6 @@
 module skerry.internal/deploy/tools/licenses
 
-go 1.26.8
+go 1.27.5
 
 tool github.com/google/go-licenses/v2
 

@@ -73,7 +73,7 @@ func (f *FS) tail(index uint32, offset, size int64) ([]byte, error) {
 
 func (f *FS) fragment(index uint32) ([]byte, error) {
 	if cached, ok := f.fragments.Get(index); ok {
-		return cached.([]byte), nil
+		return cached, nil
 	}
 	entry := f.entryOf(f.super.FragmentTable, index, 16)
 	start, size := int64(entry.uint64()), entry.uint32()

@@ -53,7 +53,7 @@ func (f *FS) offsetAt(offset int64) (int64, error) {
 
 func (f *FS) metadataAt(offset int64) (metadataBlock, error) {
 	if cached, ok := f.metadata.Get(offset); ok {
-		return cached.(metadataBlock), nil
+		return cached, nil
 	}
 	head, err := f.read(offset, 2)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"io"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru"
+	lru "github.com/hashicorp/golang-lru/v2"
 
 	"skerry.internal/internal/format/sif"
 )
@@ -39,10 +39,11 @@ type superblock struct {
 
 // FS is a file system. It is safe for concurrent use. Faults of the file are a *sif.Refusal.
 type FS struct {
-	file                *io.SectionReader
-	super               superblock
-	decompress          decompressor
-	metadata, fragments *lru.Cache
+	file       *io.SectionReader
+	super      superblock
+	decompress decompressor
+	metadata   *lru.Cache[int64, metadataBlock]
+	fragments  *lru.Cache[uint32, []byte]
 }
 
 // Open reads the superblock.
@@ -61,8 +62,8 @@ func Open(file *io.SectionReader) (*FS, error) {
 	case f.super.BlockSize < minBlockSize || f.super.BlockSize > maxBlockSize:
 		return nil, sif.Damaged("its block size is %d", f.super.BlockSize)
 	}
-	f.metadata, _ = lru.New(cachedMetadata) // it fails only for a size below 1
-	f.fragments, _ = lru.New(cachedFragments)
+	f.metadata, _ = lru.New[int64, metadataBlock](cachedMetadata) // it fails only for a size below 1
+	f.fragments, _ = lru.New[uint32, []byte](cachedFragments)
 	f.decompress, err = decompressorOf(f.super.Compressor)
 	return f, err
 }

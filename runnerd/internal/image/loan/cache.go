@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/golang-lru/simplelru"
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"skerry.internal/cas"
 )
@@ -64,7 +64,7 @@ type Cache struct {
 	Memory int64
 
 	mu      sync.Mutex
-	objects *simplelru.LRU
+	objects *simplelru.LRU[key, object]
 	bytes   int
 	idle    *time.Timer
 }
@@ -72,9 +72,7 @@ type Cache struct {
 func (c *Cache) get(r cas.Ref) (object, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	found, _ := c.use().Get(keyOf(r))
-	o, ok := found.(object)
-	return o, ok
+	return c.use().Get(keyOf(r))
 }
 
 func (c *Cache) put(r cas.Ref, o object) {
@@ -89,9 +87,9 @@ func (c *Cache) put(r cas.Ref, o object) {
 }
 
 // use needs mu.
-func (c *Cache) use() *simplelru.LRU {
+func (c *Cache) use() *simplelru.LRU[key, object] {
 	if c.objects == nil {
-		c.objects, _ = simplelru.NewLRU(math.MaxInt, func(_, old any) { c.bytes -= old.(object).bytes() }) // the size is positive
+		c.objects, _ = simplelru.NewLRU(math.MaxInt, func(_ key, old object) { c.bytes -= old.bytes() }) // the size is positive
 		c.idle = time.AfterFunc(cacheIdle, c.clear)
 	}
 	c.idle.Reset(cacheIdle)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -58,11 +57,6 @@ func TestRace(t *testing.T) {
 //skerry:test slow
 func TestRaceDetectorSurvivesTimersThatFireTogether(t *testing.T) {
 	all := enterModule(t, map[string]string{"p/p_test.go": bubbleTests})
-	// The toolchain is now in the module cache, as a downloaded one is.
-	root, err := goCommand("env", "GOROOT").Output()
-	check(t, err)
-	t.Setenv("GOMODCACHE", filepath.Clean(strings.TrimSpace(string(root))))
-
 	o := testOptions(t)
 	o.race, o.timeout = true, 10*time.Minute
 	if summary, passed := runTests(t, o, all, "Due.*"); !passed {
