@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -127,7 +128,7 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	e.Runtime = live.Runtime{Open: e.ctx, Executions: e.live, IDs: &live.IDSource{Now: cfg.Now}, Shims: supervisor.NewLauncher(cfg.ShimPath, warm), Workspaces: workspaces}
 	if cfg.SharedCgroup {
-		e.Runtime.Kills = hostmemory.NewKills(hostmemory.FindAllocation())
+		e.Runtime.Kills = hostmemory.NewKills(hostmemory.FindAllocation(), filepath.Join(filepath.Dir(cfg.Dir), "memory-kills.json"))
 		e.wg.Go(func() { e.Runtime.Kills.Watch(e.ctx) })
 	}
 	e.pool = supervisor.NewPool(e.Runtime.Shims, cfg.Dir, poolSize, poolIdle)

@@ -33,6 +33,10 @@ func (j job) process(pid, parent, mibs int) {
 
 func (j job) count(n int) { j.write(j.counter, "oom_kill_disable 0\noom_kill %d\n", n) }
 
+func (j job) startDaemon() *Kills {
+	return NewKills(j.allocation(), filepath.Join(string(j.system), "kills.json"))
+}
+
 func inJobs(t *testing.T, test func(*testing.T, job)) {
 	for _, c := range []struct{ own, dir, limit, stat, counter string }{
 		{"4:memory:/job/step/task\n0::/\n", "sys/fs/cgroup/memory/job", "memory.limit_in_bytes", "total_", "/step/task/memory.oom_control"},
@@ -76,7 +80,7 @@ func TestFreeMemoryIsTheJobs(t *testing.T) {
 
 func TestOOMKillsInASharedCgroup(t *testing.T) {
 	inJobs(t, func(t *testing.T, j job) {
-		k, began := NewKills(j.allocation()), time.Now()
+		k, began := j.startDaemon(), time.Now()
 		killed := supervisor.Exit{Kind: supervisor.KindSignaled, Signal: "SIGKILL"}
 		blamed := func(exit supervisor.Exit, started time.Time) bool {
 			exit.Started, exit.Ended = started, time.Now()
@@ -98,7 +102,7 @@ func TestOOMKillsInASharedCgroup(t *testing.T) {
 
 func TestI12OnlyTheVictimsSandboxIsMarked(t *testing.T) {
 	inJobs(t, func(t *testing.T, j job) {
-		k, began := NewKills(j.allocation()), time.Now()
+		k, began := j.startDaemon(), time.Now()
 		go k.Watch(t.Context())
 		time.Sleep(watchEvery * 3 / 2)
 		j.process(11, 10, 0)
@@ -118,6 +122,36 @@ func TestI12OnlyTheVictimsSandboxIsMarked(t *testing.T) {
 			if got := k.Explain(exit); got.HostMemory != (i == 1) || (k.UnknownVictim(got) != "") != (i == 0) || got.Kind != exit.Kind {
 				t.Errorf("%d MiB: %+v", size, got)
 			}
+		}
+	})
+}
+
+func TestI12ARestartLosesNoKill(t *testing.T) {
+	inJobs(t, func(t *testing.T, j job) {
+		first, began := j.startDaemon(), time.Now()
+		ended := func(init int, mibs int64) supervisor.Exit {
+			return supervisor.Exit{Kind: supervisor.KindExited, Code: new(0), InitPID: init, Started: began, Ended: time.Now(), Usage: supervisor.Usage{MaxRSSBytes: mibs * mib}}
+		}
+		j.count(3)
+		first.Explain(ended(10, 900))
+		time.Sleep(time.Minute)
+		if k := j.startDaemon(); !k.Hit(10, began) || k.Hit(20, began) || k.UnknownVictim(ended(20, 300)) != "" {
+			t.Errorf("the first daemon knew the victim: %+v", k.kills)
+		}
+
+		j.count(4) // while no daemon runs
+		time.Sleep(time.Minute)
+		k := j.startDaemon()
+		if small := k.Explain(ended(20, 450)); small.HostMemory || k.UnknownVictim(small) == "" {
+			t.Errorf("want only a suspicion for a command that may have been spared: %+v", small)
+		}
+		if !k.Explain(ended(30, 900)).HostMemory {
+			t.Error("a command that had most of the memory is not marked")
+		}
+
+		j.write("proc/sys/kernel/random/boot_id", "another")
+		if k := j.startDaemon(); len(k.kills) > 0 {
+			t.Errorf("kills of an earlier boot: %+v", k.kills)
 		}
 	})
 }

@@ -25,11 +25,12 @@ const (
 
 // kill is one increment of the kernel's counter, between two times.
 type kill struct {
-	after, before time.Time
-	// lineage is the victim with its ancestors, or nil if no sample shows it.
-	lineage []int
-	// spared is the size of the process that the kernel would have killed next.
-	spared int64
+	After  time.Time `json:"after"`
+	Before time.Time `json:"before"`
+	// Lineage is the victim with its ancestors, or nil if no sample shows it.
+	Lineage []int `json:"lineage,omitempty"`
+	// Spared is the size of the process that the kernel would have killed next.
+	Spared int64 `json:"spared"`
 }
 
 // Kills finds the victims among sandboxes that share the daemon's cgroup. A nil Kills finds none.
@@ -37,6 +38,8 @@ type Kills struct {
 	allocation Allocation
 	own        cgroup
 	counter    string
+	// file has savedKills.
+	file string
 
 	mu sync.Mutex
 	// The counter was count at the time quiet, which is not before the sample.
@@ -46,14 +49,16 @@ type Kills struct {
 	kills  []kill
 }
 
-// NewKills returns nil if the kernel has no counter.
-func NewKills(a Allocation) *Kills {
+// NewKills returns nil if the kernel has no counter. It continues from file, and keeps its kills there.
+func NewKills(a Allocation, file string) *Kills {
 	chain := a.system.cgroupsOf("self")
 	for _, c := range chain { // a leaf may lack the controller
-		for _, file := range []string{"memory.oom_control", "memory.events"} {
-			if c.has(file) {
-				k := &Kills{allocation: a, own: chain[0], counter: filepath.Join(string(c), file), quiet: time.Now()}
+		for _, name := range []string{"memory.oom_control", "memory.events"} {
+			if c.has(name) {
+				k := &Kills{allocation: a, own: chain[0], counter: filepath.Join(string(c), name), file: file, quiet: time.Now()}
 				k.count = k.readCount()
+				k.resume()
+				k.save()
 				return k
 			}
 		}
@@ -73,7 +78,7 @@ func (k *Kills) Watch(ctx context.Context) {
 		}
 		delay = min(max(10*time.Since(began), watchEvery), 2*time.Second)
 		k.mu.Lock()
-		known := len(k.kills) > 0 && !k.kills[len(k.kills)-1].before.Before(began)
+		known := len(k.kills) > 0 && !k.kills[len(k.kills)-1].Before.Before(began)
 		if !k.update() && !known { // otherwise the sample may have a victim
 			k.sample = sample
 		}
@@ -109,15 +114,16 @@ func (k *Kills) update() bool {
 			continue
 		}
 		for i := range more {
-			found := kill{after: k.quiet, before: time.Now(), spared: spared}
+			found := kill{After: k.quiet, Before: time.Now(), Spared: spared}
 			if i < len(victims) {
-				found.lineage = k.sample.lineage(victims[i])
+				found.Lineage = k.sample.lineage(victims[i])
 				delete(now, victims[i])
 			}
 			k.kills = append(k.kills, found)
 			k.count++
 		}
 		k.quiet, k.sample, k.kills = at, now, k.kills[max(len(k.kills)-keepKills, 0):]
+		k.save()
 		return true
 	}
 }
@@ -156,9 +162,14 @@ func (k *Kills) Explain(exit supervisor.Exit) supervisor.Exit {
 	defer k.mu.Unlock()
 	k.update()
 	for i := range k.kills {
-		if k.kills[i].claim(exit, killed) {
-			return marked(exit, killed)
+		victimWasUnknown := k.kills[i].Lineage == nil
+		if !k.kills[i].claim(exit, killed) {
+			continue
 		}
+		if victimWasUnknown {
+			k.save()
+		}
+		return marked(exit, killed)
 	}
 	return exit
 }
@@ -178,27 +189,27 @@ func (k *Kills) UnknownVictim(exit supervisor.Exit) string {
 
 // claim reports whether the kill hit a command. killed says that it ended with SIGKILL.
 func (k *kill) claim(exit supervisor.Exit, killed bool) bool {
-	soon := exit.Ended.Sub(k.before) < exitTime
+	soon := exit.Ended.Sub(k.Before) < exitTime
 	switch {
 	case !k.during(exit):
 		return false
-	case k.lineage != nil:
-		return slices.Contains(k.lineage, exit.InitPID) || killed && soon
-	case soon && killed, soon && exit.Usage.MaxRSSBytes > k.spared+k.spared/4+4*leastVictim: // it grew between two samples
-		k.lineage = []int{exit.InitPID}
+	case k.Lineage != nil:
+		return slices.Contains(k.Lineage, exit.InitPID) || killed && soon
+	case soon && killed, soon && exit.Usage.MaxRSSBytes > k.Spared+k.Spared/4+4*leastVictim: // it grew between two samples
+		k.Lineage = []int{exit.InitPID}
 		return true
 	}
 	return false
 }
 
 func (k *kill) during(exit supervisor.Exit) bool {
-	return !k.before.Before(exit.Started) && !k.after.After(exit.Ended)
+	return !k.Before.Before(exit.Started) && !k.After.After(exit.Ended)
 }
 
 // mayHaveHit holds for all work during a kill whose victim is unknown.
 // Work that still runs has no Kind, and waits for the victim's command to end.
 func (k *kill) mayHaveHit(exit supervisor.Exit) bool {
-	return k.lineage == nil && k.during(exit) && (exit.Kind != "" || exit.Ended.Sub(k.before) >= exitTime)
+	return k.Lineage == nil && k.during(exit) && (exit.Kind != "" || exit.Ended.Sub(k.Before) >= exitTime)
 }
 
 func marked(exit supervisor.Exit, killed bool) supervisor.Exit {
