@@ -52,6 +52,8 @@ var commands = map[protoreflect.Name]command{
 	"declare_artifact":       since(artifactVersion, processor.declareArtifact),
 	"change_recipe":          since(recipeVersion, processor.changeRecipe),
 	"advance_rerun":          since(chainVersion, processor.advanceRerun),
+	"settle_rerun":           since(rerunStartVersion, processor.settleRerun),
+	"forget_rerun":           since(rerunStartVersion, processor.forgetRerun),
 	"delete_artifact":        since(artifactVersion, processor.deleteArtifact),
 	"update_artifact_copies": since(artifactVersion, processor.updateCopies),
 

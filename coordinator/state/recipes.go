@@ -15,19 +15,6 @@ const indexSharesWith = "shares_with" // recipes by the recipe that has some of 
 // KeepsRecipes reports whether all coordinators know recipes.
 func (r Reader) KeepsRecipes() bool { return r.ActiveVersion() >= recipeVersion }
 
-// RerunsChains reports whether all coordinators know reruns from the sources.
-func (r Reader) RerunsChains() bool { return r.ActiveVersion() >= chainVersion }
-
-func (p processor) advanceRerun(_ *raftlogv1.Command, op *raftlogv1.AdvanceRerun) *raftlogv1.Answer {
-	agent := proto.CloneOf(p.Agent(op.GetAgent()))
-	if agent.GetRerun() == nil {
-		return refuse(problem.NotFound, "agent", "no rerun %q", op.GetAgent())
-	}
-	agent.Rerun.Progress = op.GetProgress()
-	p.put(tableAgents, agent)
-	return counted(1)
-}
-
 func sharesWith(v *raftlogv1.ArtifactVersion) string { return v.GetAsRecipe().GetSharesWith() }
 
 func (p processor) changeRecipe(cmd *raftlogv1.Command, op *raftlogv1.ChangeRecipe) *raftlogv1.Answer {

@@ -58,6 +58,8 @@ const (
 	// downRunnerVersion records the chips and groups of runners that are down, and amends drains that have ended.
 	// From this version on, no leader sends a start to a runner that is recorded as down.
 	downRunnerVersion = 13
+	// rerunStartVersion stores the start of a plain rerun, and its refusal.
+	rerunStartVersion = 13
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -67,6 +69,9 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	// These fields are newer than their commands.
 	if describesDownRunner(cmd.GetSetRunnerState()) || cmd.GetScheduleRunner().GetAfterDrain() {
 		return downRunnerVersion
+	}
+	if len(cmd.GetForkAgent().GetRerun().GetStart()) > 0 {
+		return rerunStartVersion
 	}
 	if cmd.GetChangeRecipe().GetWithChain() || len(cmd.GetForkAgent().GetRerun().GetProgress()) > 0 {
 		return chainVersion

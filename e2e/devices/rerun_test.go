@@ -36,7 +36,14 @@ func TestRerunGetsItsDevices(t *testing.T) {
 	out := a.CommandAs(ann, "artifact", "rerun", "f", "--runner", "plain", "--wait", "0s")
 	a.Eventually("no fork is left", func() bool { return !strings.Contains(a.CommandAs(ann, "agent", "list"), "rerun-") })
 	if !regexp.MustCompile(refusal).MatchString(out) {
-		want("the command did not start: "+refusal, "artifact", "rerun", "--id", idIn(out))
+		a.Head.Kill()
+		a.Head.Start()
+		for _, name := range []string{"one", "two", "plain"} {
+			a.Up(name)
+		}
+		want("the command did not start: "+refusal, "artifact", "rerun", "--id", idIn(out), "--keep")
+		want("^$", "artifact", "rerun", "--id", idIn(out), "--delete")
+		want("no rerun", "artifact", "rerun", "--id", idIn(out))
 	}
 
 	busy := c.Start(t, "echo up; sleep 1000", &skerryv1.RunOptions{Runner: "one", Npu: 1, Background: true})

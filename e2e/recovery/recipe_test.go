@@ -138,3 +138,21 @@ func TestI2RecipesAndRerunsSurviveKill9(t *testing.T) {
 	wantOutput(t, a, a.Ready.Token, "removed", "runner", "remove", "--force", "one")
 	wantOutput(t, a, ann, `"outcome":\s*"inconclusive"`, "artifact", "rerun", "--id", id, "--json")
 }
+
+// The coordinator dies while the fork's files are still being copied.
+func TestI2ARerunThatHasNotStartedSurvivesKill9(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApartWith(t, "", "", "one", "two")
+	c, ann := a.Agent("ann")
+	c.Write(t, "in", "1")
+	c.Sh(t, "cat in in > f")
+	wantOutput(t, a, ann, "private", "artifact", "declare", "f")
+	for _, runner := range []string{"one", "two"} {
+		id := regexp.MustCompile(`rerun-\w+`).FindString(wantOutput(t, a, ann, "--delete", "artifact", "rerun", "f", "--runner", runner, "--wait", "0s"))
+		a.Head.Kill()
+		a.Head.Start()
+		a.Up("one")
+		a.Up("two")
+		wantOutput(t, a, ann, "on "+runner+": the bytes are the same", "artifact", "rerun", "--id", id)
+	}
+}

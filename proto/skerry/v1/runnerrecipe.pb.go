@@ -389,7 +389,7 @@ func (x *CompareRerunResponse) GetDigest() string {
 	return ""
 }
 
-// RerunProgress is the stored state of a rerun from the sources.
+// RerunProgress is the stored state of a rerun from the sources. The start of a plain rerun has request, has_variables and recipe.
 type RerunProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its network, writable_volumes and skip. Variables may be secret, and are not stored.

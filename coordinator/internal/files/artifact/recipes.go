@@ -62,6 +62,12 @@ func (r Recipes) Find(ctx context.Context, sel *skerryv1.ArtifactSelector) (*Rec
 	return out, err
 }
 
+// Document reads a recipe. It does not check the caller's rights.
+func (r Recipes) Document(ctx context.Context, record *raftlogv1.ArtifactVersion) (*skerryv1.Recipe, error) {
+	out := &skerryv1.Recipe{}
+	return out, r.AtCopies(ctx, &Recipe{Record: record}, func(at routing.Target) error { return readDocument(ctx, at, record.GetId(), out) })
+}
+
 // AtCopies makes a call at a runner that has the recipe, or at the next one if that fails.
 func (r Recipes) AtCopies(ctx context.Context, recipe *Recipe, call func(routing.Target) error) error {
 	err := r.Artifacts.Copies.atCopies(ctx, recipe.Record, call)

@@ -36,7 +36,11 @@ type chainRun struct {
 
 // progressOf returns nil for the fork of a plain rerun.
 func progressOf(child *raftlogv1.Agent) *skerryv1.RerunProgress {
-	p, encoded := &skerryv1.RerunProgress{}, child.GetRerun().GetProgress()
+	return decodeProgress(child.GetRerun().GetProgress())
+}
+
+func decodeProgress(encoded []byte) *skerryv1.RerunProgress {
+	p := &skerryv1.RerunProgress{}
 	if len(encoded) == 0 || proto.Unmarshal(encoded, p) != nil {
 		return nil
 	}
@@ -63,7 +67,7 @@ func (r *Reruns) runChain(ctx context.Context, id string, env map[string]string)
 
 func (c *chainRun) load(ctx context.Context) {
 	if c.progress.GetHasVariables() && c.env == nil {
-		c.end(skerryv1.RerunInconclusive, "the leading coordinator changed, and the values of its variables were not stored; start another rerun")
+		c.end(skerryv1.RerunInconclusive, variablesLost+"; start another rerun")
 		return
 	}
 	failure := c.repeat(ctx, c.id, func(ctx context.Context) (err error) {

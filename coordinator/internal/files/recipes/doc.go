@@ -7,9 +7,9 @@
 // drains and restarts treat it like any other. Nobody gets the child's token.
 //
 // The child's record has what the result is compared with, and the runner has the execution, so
-// any leader can report the outcome. Only the start is in the leader's memory, because it waits
-// for the copy and may have secret variables. A rerun whose leader fails before then is inconclusive.
-// A refused start deletes its fork, so only that leader knows the cause.
+// any leader can report the outcome. The start waits for the copy, so the record has it too, and
+// the next leader resumes it. The caller's variables may be secret, so they are not stored, and a
+// start that needs them is then refused. A refusal deletes the fork, and stays in the parent's record.
 //
 // A rerun from the sources starts with an empty fork, which has every step's environment and image.
 // The leader works through chain.Plan, and stores its progress in the child's record after each

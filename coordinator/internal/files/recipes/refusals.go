@@ -11,9 +11,6 @@ import (
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
-// maxRefusals limits the refused reruns that the leader can still explain.
-const maxRefusals = 1000
-
 // capacityFields are the options that the recipe fixes, and that another runner may satisfy.
 var capacityFields = []string{"options.npu", "options.npuKind", "options.cpus", "options.memory", "options.shm"}
 
@@ -29,27 +26,46 @@ func forCaller(e *problem.Error, id, runner string) *problem.Error {
 	return e
 }
 
-// abandon deletes the fork of a refused start. The start stays, for a caller that did not wait.
-func (r *Reruns) abandon(ctx context.Context, s *start) {
-	fork := r.store.Read().Agent(s.id)
-	r.mu.Lock()
-	s.fork, r.refusals = fork, append(r.refusals, s.id)
-	if len(r.refusals) > maxRefusals {
-		delete(r.starts, r.refusals[0])
-		r.refusals = r.refusals[1:]
+// storedRefusal returns nil unless a rerun was refused, and its parent's record still says why.
+func (r *Reruns) storedRefusal(id string) (parent string, _ *raftlogv1.RefusedRerun) {
+	view := r.store.Read()
+	candidates := []*raftlogv1.Agent{view.Agent(view.Agent(id).GetParent())}
+	if view.Agent(id) == nil {
+		candidates = view.Agents()
 	}
-	r.mu.Unlock()
-	if err := r.deleteFork(ctx, s.id); err != nil && ctx.Err() == nil {
-		r.logger.WarnContext(ctx, "the fork of a refused rerun stays for a day", "rerun", s.id, "error", err)
+	for _, a := range candidates {
+		for _, refused := range a.GetRefusedReruns() {
+			if refused.GetId() == id {
+				return a.GetName(), refused
+			}
+		}
+	}
+	return "", nil
+}
+
+func (r *Reruns) deleteIfRefused(ctx context.Context, id string) {
+	if _, refused := r.storedRefusal(id); refused == nil {
+		return
+	}
+	if err := r.purge(ctx, id); err != nil && ctx.Err() == nil {
+		r.logger.WarnContext(ctx, "the fork of a refused rerun stays for a day", "rerun", id, "error", err)
 	}
 }
 
-// abandoned returns the last record of a fork that abandon deleted, or nil.
-func (r *Reruns) abandoned(id string) *raftlogv1.Agent {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if s := r.starts[id]; s != nil {
-		return s.fork
+// remove deletes a rerun's fork, and the record of its refusal.
+func (r *Reruns) remove(ctx context.Context, id string) error {
+	err := r.purge(ctx, id)
+	if parent, refused := r.storedRefusal(id); err == nil && refused != nil {
+		_, err = r.store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ForgetRerun{ForgetRerun: &raftlogv1.ForgetRerun{Parent: parent, Id: id}}})
 	}
-	return nil
+	return err
+}
+
+// refusalOf returns "" unless the command of a plain rerun certainly did not start. s is nil or has ended.
+func (r *Reruns) refusalOf(id string, s *start) string {
+	if s != nil && s.refused() {
+		return sentence(s.err)
+	}
+	_, refused := r.storedRefusal(id)
+	return refused.GetRefusal()
 }

@@ -29,8 +29,6 @@ type Reruns struct {
 
 	mu     sync.Mutex
 	starts map[string]*start
-	// refusals are the ids of the starts whose forks were deleted, oldest first.
-	refusals []string
 }
 
 // QuotaCheck is the check that a direct request would pass.
@@ -44,7 +42,10 @@ func NewReruns(store statestore.Store, executions *routing.ExecutionService, rec
 // find returns the fork of a rerun that the caller or a descendant started.
 func (r *Reruns) find(ctx context.Context, id string) (*raftlogv1.Agent, error) {
 	view, caller := r.store.Read(), auth.Caller(ctx)
-	child := cmp.Or(r.abandoned(id), view.Agent(id))
+	child := view.Agent(id)
+	if parent, refused := r.storedRefusal(id); refused != nil {
+		child = &raftlogv1.Agent{Name: id, Parent: parent, DefaultRunner: refused.GetRunner(), Rerun: refused.GetRerun()}
+	}
 	if !exists(child) || !caller.InFamily(view, child.GetParent()) || !caller.Allows(child.GetDefaultRunner()) {
 		e := problem.Missing("rerunId", "no rerun %.64q; its fork is deleted a day after it has ended", id)
 		e.Remedy = "start another rerun"
@@ -69,7 +70,8 @@ func (r *Reruns) describe(ctx context.Context, child *raftlogv1.Agent, until tim
 	id, want := child.GetName(), child.GetRerun()
 	out := &skerryv1.Rerun{Id: id, Path: want.GetPath(), ExpectedDigest: want.GetDigest(), Unfixed: apiUnfixed(want.GetUnfixed()), Checked: want.GetUnfixed()[checkedKey]}
 	s := r.startOf(id)
-	waiting := s != nil && !s.await(ctx, until)
+	// A new leader may not have resumed a stored start yet.
+	waiting := s != nil && !s.await(ctx, until) || s == nil && pendingStart(r.store.Read().Agent(id)) != nil
 	var ws *raftlogv1.Workspace
 	if all := r.store.Read().WorkspacesOfAgent(id); len(all) > 0 {
 		ws = all[0]
@@ -81,10 +83,12 @@ func (r *Reruns) describe(ctx context.Context, child *raftlogv1.Agent, until tim
 	case waiting:
 		out.Detail = cmp.Or(ws.GetHead().GetDetail(), "its files are being copied")
 		return out, nil
-	case s != nil && s.refused():
-		out.Workspace, out.Runner = "", child.GetDefaultRunner()
-		out.Outcome, out.Detail = skerryv1.RerunInconclusive, "the command did not start: "+sentence(s.err)
-		return out, nil
+	default:
+		if refusal := r.refusalOf(id, s); refusal != "" {
+			out.Workspace, out.Runner = "", child.GetDefaultRunner()
+			out.Outcome, out.Detail = skerryv1.RerunInconclusive, "the command did not start: "+refusal
+			return out, nil
+		}
 	}
 	var err error
 	if progress != nil {
@@ -120,13 +124,25 @@ func (r *Reruns) execution(ctx context.Context, id string, s *start, until time.
 		execution = s.execution
 	}
 	if execution == "" { // another leader submitted it, if any did
-		list, err := r.executions.ListExecutions(ctx, connect.NewRequest(&skerryv1.ListExecutionsRequest{Limit: 1}))
-		if err != nil || len(list.Msg.GetExecutions()) == 0 {
+		if execution, err = r.submitted(ctx, id); execution == "" {
 			return nil, err
 		}
-		execution = list.Msg.GetExecutions()[0].GetId()
 	}
 	return r.executions.Executions.Read(ctx, execution, uint32(max(0, time.Until(until).Milliseconds())))
+}
+
+// submitted returns the id of a fork's last execution, or "" if it has none.
+func (r *Reruns) submitted(ctx context.Context, id string) (string, error) {
+	ctx, done, err := r.asChild(ctx, id, false)
+	if err != nil {
+		return "", err
+	}
+	defer done()
+	list, err := r.executions.ListExecutions(ctx, connect.NewRequest(&skerryv1.ListExecutionsRequest{Limit: 1}))
+	if err != nil || len(list.Msg.GetExecutions()) == 0 {
+		return "", err
+	}
+	return list.Msg.GetExecutions()[0].GetId(), nil
 }
 
 func (r *Reruns) conclude(ctx context.Context, want *raftlogv1.Rerun, out *skerryv1.Rerun) error {

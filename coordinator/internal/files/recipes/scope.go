@@ -29,7 +29,7 @@ type scope struct {
 	commands []*skerryv1.Recipe
 }
 
-func oneStep(r *artifact.Recipe, ask *skerryv1.RerunArtifactRequest) (scope, error) {
+func (s Service) oneStep(r *artifact.Recipe, ask *skerryv1.RerunArtifactRequest) (_ scope, err error) {
 	if len(ask.GetSkip()) > 0 {
 		return scope{}, problem.Invalid("skip", "rerun from the sources, or omit it", "a plain rerun has only one step")
 	}
@@ -47,7 +47,10 @@ func oneStep(r *artifact.Recipe, ask *skerryv1.RerunArtifactRequest) (scope, err
 	case computed.GetTotal() > 0:
 		rerun.Unfixed[checkedKey] += "; it reused input files that earlier commands made: " + input.Clip(chain.Files(computed, maxNamed), 2*input.MaxDetail)
 	}
-	return scope{rerun, []*skerryv1.Recipe{r.Document}}, nil
+	if s.Reruns.store.Read().StoresRerunStarts() {
+		rerun.Start, err = encodeStart(r.Record.GetId(), ask)
+	}
+	return scope{rerun, []*skerryv1.Recipe{r.Document}}, err
 }
 
 func (s Service) allSteps(ctx context.Context, r *artifact.Recipe, ask *skerryv1.RerunArtifactRequest) (scope, error) {

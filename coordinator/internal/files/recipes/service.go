@@ -96,7 +96,7 @@ func (s Service) admit(ctx context.Context, r *artifact.Recipe, ask *skerryv1.Re
 	if ask.GetFromSources() {
 		out, err = s.allSteps(ctx, r, ask)
 	} else {
-		out, err = oneStep(r, ask)
+		out, err = s.oneStep(r, ask)
 	}
 	for _, command := range out.commands {
 		o := optionsOf(command, ask)
@@ -168,7 +168,7 @@ func (s Service) DeleteRerun(ctx context.Context, req *connect.Request[skerryv1.
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&skerryv1.DeleteRerunResponse{}), s.Reruns.purge(ctx, child.GetName())
+	return connect.NewResponse(&skerryv1.DeleteRerunResponse{}), s.Reruns.remove(ctx, child.GetName())
 }
 
 func deadline(waitMS uint32) (time.Time, error) {

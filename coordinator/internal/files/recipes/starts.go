@@ -11,7 +11,6 @@ import (
 	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
-	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -32,8 +31,6 @@ type start struct {
 	done      chan struct{}
 	execution string
 	err       *problem.Error
-	// fork is the child's record, once a refusal has deleted it. Reruns.mu guards it.
-	fork *raftlogv1.Agent
 }
 
 // await reports whether the start has ended by until.
@@ -96,7 +93,7 @@ func (r *Reruns) RunStarts(ctx context.Context) {
 		defer r.mu.Unlock()
 		clear(r.starts) // the next leader may delete their forks
 	}()
-	r.resumeChains()
+	r.resume()
 	for {
 		select {
 		case <-ctx.Done():
@@ -117,20 +114,24 @@ func (r *Reruns) RunStarts(ctx context.Context) {
 	}
 }
 
-// resumeChains continues the reruns from the sources that an earlier leader began.
-func (r *Reruns) resumeChains() {
+// resume continues the work that an earlier leader began.
+func (r *Reruns) resume() {
 	for _, child := range r.store.Read().Agents() {
-		id, p := child.GetName(), progressOf(child)
-		if exists(child) && p != nil && !p.GetEnded() && r.startOf(id) == nil {
-			r.begin(r.expect(id), func(ctx context.Context) { r.runChain(ctx, id, nil) })
+		id := child.GetName()
+		if !exists(child) || r.startOf(id) != nil {
+			continue
 		}
-	}
-}
-
-// startCommand submits the command of a plain rerun.
-func (r *Reruns) startCommand(ctx context.Context, s *start, command *skerryv1.HeldRequest) {
-	if s.execution, s.err = r.submit(ctx, s.id, command); s.refused() {
-		r.abandon(ctx, s)
+		progress, pending := progressOf(child), pendingStart(child)
+		_, refused := r.storedRefusal(id)
+		switch {
+		case progress != nil && !progress.GetEnded():
+			r.begin(r.expect(id), func(ctx context.Context) { r.runChain(ctx, id, nil) })
+		case pending != nil:
+			s := r.expect(id)
+			r.begin(s, func(ctx context.Context) { r.resumeStart(ctx, s, pending) })
+		case refused != nil:
+			r.begin(r.expect(id), func(ctx context.Context) { r.deleteIfRefused(ctx, id) })
+		}
 	}
 }
 

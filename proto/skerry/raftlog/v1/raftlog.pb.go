@@ -94,6 +94,8 @@ type Command struct {
 	//	*Command_ChangeRecipe
 	//	*Command_ChangeImageNames
 	//	*Command_AdvanceRerun
+	//	*Command_SettleRerun
+	//	*Command_ForgetRerun
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -688,6 +690,24 @@ func (x *Command) GetAdvanceRerun() *AdvanceRerun {
 	return nil
 }
 
+func (x *Command) GetSettleRerun() *SettleRerun {
+	if x != nil {
+		if x, ok := x.Op.(*Command_SettleRerun); ok {
+			return x.SettleRerun
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetForgetRerun() *ForgetRerun {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ForgetRerun); ok {
+			return x.ForgetRerun
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -928,6 +948,14 @@ type Command_AdvanceRerun struct {
 	AdvanceRerun *AdvanceRerun `protobuf:"bytes,282,opt,name=advance_rerun,json=advanceRerun,proto3,oneof"`
 }
 
+type Command_SettleRerun struct {
+	SettleRerun *SettleRerun `protobuf:"bytes,284,opt,name=settle_rerun,json=settleRerun,proto3,oneof"`
+}
+
+type Command_ForgetRerun struct {
+	ForgetRerun *ForgetRerun `protobuf:"bytes,285,opt,name=forget_rerun,json=forgetRerun,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Op() {}
 
 func (*Command_RegisterRunner) isCommand_Op() {}
@@ -1045,6 +1073,10 @@ func (*Command_ChangeRecipe) isCommand_Op() {}
 func (*Command_ChangeImageNames) isCommand_Op() {}
 
 func (*Command_AdvanceRerun) isCommand_Op() {}
+
+func (*Command_SettleRerun) isCommand_Op() {}
+
+func (*Command_ForgetRerun) isCommand_Op() {}
 
 // PutMember stores what a coordinator announced of itself.
 type PutMember struct {
@@ -4141,6 +4173,113 @@ func (x *AdvanceRerun) GetProgress() []byte {
 	return nil
 }
 
+// SettleRerun clears Rerun.start.
+type SettleRerun struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Agent string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	// If set, the command did not start, and the parent gets a RefusedRerun.
+	Refusal       string `protobuf:"bytes,2,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SettleRerun) Reset() {
+	*x = SettleRerun{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettleRerun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettleRerun) ProtoMessage() {}
+
+func (x *SettleRerun) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettleRerun.ProtoReflect.Descriptor instead.
+func (*SettleRerun) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *SettleRerun) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *SettleRerun) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
+// ForgetRerun drops a RefusedRerun.
+type ForgetRerun struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Parent        string                 `protobuf:"bytes,1,opt,name=parent,proto3" json:"parent,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgetRerun) Reset() {
+	*x = ForgetRerun{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgetRerun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgetRerun) ProtoMessage() {}
+
+func (x *ForgetRerun) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgetRerun.ProtoReflect.Descriptor instead.
+func (*ForgetRerun) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *ForgetRerun) GetParent() string {
+	if x != nil {
+		return x.Parent
+	}
+	return ""
+}
+
+func (x *ForgetRerun) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 type Artifact struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4161,7 +4300,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4173,7 +4312,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4186,7 +4325,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Artifact) GetId() string {
@@ -4294,7 +4433,7 @@ type ArtifactVersion struct {
 
 func (x *ArtifactVersion) Reset() {
 	*x = ArtifactVersion{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4306,7 +4445,7 @@ func (x *ArtifactVersion) String() string {
 func (*ArtifactVersion) ProtoMessage() {}
 
 func (x *ArtifactVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4319,7 +4458,7 @@ func (x *ArtifactVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactVersion.ProtoReflect.Descriptor instead.
 func (*ArtifactVersion) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ArtifactVersion) GetId() string {
@@ -4478,7 +4617,7 @@ type RecipeRecord struct {
 
 func (x *RecipeRecord) Reset() {
 	*x = RecipeRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4490,7 +4629,7 @@ func (x *RecipeRecord) String() string {
 func (*RecipeRecord) ProtoMessage() {}
 
 func (x *RecipeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4503,7 +4642,7 @@ func (x *RecipeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipeRecord.ProtoReflect.Descriptor instead.
 func (*RecipeRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RecipeRecord) GetShared() bool {
@@ -4545,14 +4684,16 @@ type Rerun struct {
 	// The details of what is not held fixed, by kind.
 	Unfixed map[string]string `protobuf:"bytes,5,rep,name=unfixed,proto3" json:"unfixed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Since version 12, for a rerun from the sources: an encoded skerry.v1.RerunProgress.
-	Progress      []byte `protobuf:"bytes,6,opt,name=progress,proto3" json:"progress,omitempty"`
+	Progress []byte `protobuf:"bytes,6,opt,name=progress,proto3" json:"progress,omitempty"`
+	// Since version 13, until the command of a plain rerun is submitted: an encoded skerry.v1.RerunProgress.
+	Start         []byte `protobuf:"bytes,7,opt,name=start,proto3" json:"start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4564,7 +4705,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4577,7 +4718,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Rerun) GetVersionId() string {
@@ -4622,6 +4763,83 @@ func (x *Rerun) GetProgress() []byte {
 	return nil
 }
 
+func (x *Rerun) GetStart() []byte {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+// RefusedRerun explains a rerun whose command did not start, after its fork is deleted.
+type RefusedRerun struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Runner string                 `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
+	// Without unfixed.
+	Rerun         *Rerun `protobuf:"bytes,3,opt,name=rerun,proto3" json:"rerun,omitempty"`
+	Refusal       string `protobuf:"bytes,4,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RefusedRerun) Reset() {
+	*x = RefusedRerun{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RefusedRerun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RefusedRerun) ProtoMessage() {}
+
+func (x *RefusedRerun) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RefusedRerun.ProtoReflect.Descriptor instead.
+func (*RefusedRerun) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *RefusedRerun) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RefusedRerun) GetRunner() string {
+	if x != nil {
+		return x.Runner
+	}
+	return ""
+}
+
+func (x *RefusedRerun) GetRerun() *Rerun {
+	if x != nil {
+		return x.Rerun
+	}
+	return nil
+}
+
+func (x *RefusedRerun) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
 // ArtifactUsage is what a project has of artifacts.
 type ArtifactUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4635,7 +4853,7 @@ type ArtifactUsage struct {
 
 func (x *ArtifactUsage) Reset() {
 	*x = ArtifactUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4647,7 +4865,7 @@ func (x *ArtifactUsage) String() string {
 func (*ArtifactUsage) ProtoMessage() {}
 
 func (x *ArtifactUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4660,7 +4878,7 @@ func (x *ArtifactUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactUsage.ProtoReflect.Descriptor instead.
 func (*ArtifactUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ArtifactUsage) GetProject() string {
@@ -4706,7 +4924,7 @@ type AuthorityKey struct {
 
 func (x *AuthorityKey) Reset() {
 	*x = AuthorityKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4718,7 +4936,7 @@ func (x *AuthorityKey) String() string {
 func (*AuthorityKey) ProtoMessage() {}
 
 func (x *AuthorityKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4731,7 +4949,7 @@ func (x *AuthorityKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityKey.ProtoReflect.Descriptor instead.
 func (*AuthorityKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AuthorityKey) GetCertificate() []byte {
@@ -4769,7 +4987,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4781,7 +4999,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4794,7 +5012,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Authority) GetGeneration() uint64 {
@@ -4849,7 +5067,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4861,7 +5079,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4874,7 +5092,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *JoinToken) GetId() string {
@@ -4986,7 +5204,7 @@ type CertificateHolder struct {
 
 func (x *CertificateHolder) Reset() {
 	*x = CertificateHolder{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4998,7 +5216,7 @@ func (x *CertificateHolder) String() string {
 func (*CertificateHolder) ProtoMessage() {}
 
 func (x *CertificateHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5011,7 +5229,7 @@ func (x *CertificateHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateHolder.ProtoReflect.Descriptor instead.
 func (*CertificateHolder) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CertificateHolder) GetRole() string {
@@ -5104,7 +5322,7 @@ type Runner struct {
 
 func (x *Runner) Reset() {
 	*x = Runner{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5116,7 +5334,7 @@ func (x *Runner) String() string {
 func (*Runner) ProtoMessage() {}
 
 func (x *Runner) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5129,7 +5347,7 @@ func (x *Runner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Runner.ProtoReflect.Descriptor instead.
 func (*Runner) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Runner) GetName() string {
@@ -5274,7 +5492,7 @@ type RecordUsage struct {
 
 func (x *RecordUsage) Reset() {
 	*x = RecordUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5286,7 +5504,7 @@ func (x *RecordUsage) String() string {
 func (*RecordUsage) ProtoMessage() {}
 
 func (x *RecordUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5299,7 +5517,7 @@ func (x *RecordUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordUsage.ProtoReflect.Descriptor instead.
 func (*RecordUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RecordUsage) GetRunner() string {
@@ -5351,7 +5569,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5363,7 +5581,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5376,7 +5594,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DailyUsage) GetDay() string {
@@ -5463,7 +5681,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5475,7 +5693,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5488,7 +5706,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Drain) GetId() string {
@@ -5570,6 +5788,8 @@ type Agent struct {
 	EnvironmentCopies map[string]string `protobuf:"bytes,23,rep,name=environment_copies,json=environmentCopies,proto3" json:"environment_copies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Since version 9: set for the fork in which a recipe is rerun.
 	Rerun *Rerun `protobuf:"bytes,24,opt,name=rerun,proto3" json:"rerun,omitempty"`
+	// Since version 13: the last of its reruns that were refused, oldest first.
+	RefusedReruns []*RefusedRerun `protobuf:"bytes,26,rep,name=refused_reruns,json=refusedReruns,proto3" json:"refused_reruns,omitempty"`
 	// The deletion that purges it.
 	Deletion      string `protobuf:"bytes,200,opt,name=deletion,proto3" json:"deletion,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -5578,7 +5798,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5590,7 +5810,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5603,7 +5823,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Agent) GetName() string {
@@ -5669,6 +5889,13 @@ func (x *Agent) GetRerun() *Rerun {
 	return nil
 }
 
+func (x *Agent) GetRefusedReruns() []*RefusedRerun {
+	if x != nil {
+		return x.RefusedReruns
+	}
+	return nil
+}
+
 func (x *Agent) GetDeletion() string {
 	if x != nil {
 		return x.Deletion
@@ -5697,7 +5924,7 @@ type Migration struct {
 
 func (x *Migration) Reset() {
 	*x = Migration{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5709,7 +5936,7 @@ func (x *Migration) String() string {
 func (*Migration) ProtoMessage() {}
 
 func (x *Migration) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5722,7 +5949,7 @@ func (x *Migration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Migration.ProtoReflect.Descriptor instead.
 func (*Migration) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Migration) GetTo() []string {
@@ -5794,7 +6021,7 @@ type Obstacle struct {
 
 func (x *Obstacle) Reset() {
 	*x = Obstacle{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5806,7 +6033,7 @@ func (x *Obstacle) String() string {
 func (*Obstacle) ProtoMessage() {}
 
 func (x *Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5819,7 +6046,7 @@ func (x *Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Obstacle.ProtoReflect.Descriptor instead.
 func (*Obstacle) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Obstacle) GetId() string {
@@ -5871,7 +6098,7 @@ type Deletion struct {
 
 func (x *Deletion) Reset() {
 	*x = Deletion{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5883,7 +6110,7 @@ func (x *Deletion) String() string {
 func (*Deletion) ProtoMessage() {}
 
 func (x *Deletion) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5896,7 +6123,7 @@ func (x *Deletion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deletion.ProtoReflect.Descriptor instead.
 func (*Deletion) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Deletion) GetId() string {
@@ -5977,7 +6204,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5989,7 +6216,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6002,7 +6229,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Erasure) GetRunner() string {
@@ -6047,7 +6274,7 @@ type DeletionStep struct {
 
 func (x *DeletionStep) Reset() {
 	*x = DeletionStep{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6059,7 +6286,7 @@ func (x *DeletionStep) String() string {
 func (*DeletionStep) ProtoMessage() {}
 
 func (x *DeletionStep) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6072,7 +6299,7 @@ func (x *DeletionStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletionStep.ProtoReflect.Descriptor instead.
 func (*DeletionStep) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DeletionStep) GetId() string {
@@ -6112,7 +6339,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6124,7 +6351,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6137,7 +6364,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Timer) GetId() string {
@@ -6199,7 +6426,7 @@ type Inbox struct {
 
 func (x *Inbox) Reset() {
 	*x = Inbox{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6211,7 +6438,7 @@ func (x *Inbox) String() string {
 func (*Inbox) ProtoMessage() {}
 
 func (x *Inbox) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6224,7 +6451,7 @@ func (x *Inbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inbox.ProtoReflect.Descriptor instead.
 func (*Inbox) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Inbox) GetAgent() string {
@@ -6278,7 +6505,7 @@ type InboxEntry struct {
 
 func (x *InboxEntry) Reset() {
 	*x = InboxEntry{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6290,7 +6517,7 @@ func (x *InboxEntry) String() string {
 func (*InboxEntry) ProtoMessage() {}
 
 func (x *InboxEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6303,7 +6530,7 @@ func (x *InboxEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InboxEntry.ProtoReflect.Descriptor instead.
 func (*InboxEntry) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *InboxEntry) GetAgent() string {
@@ -6378,7 +6605,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6390,7 +6617,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6403,7 +6630,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Token) GetId() string {
@@ -6551,7 +6778,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6563,7 +6790,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6576,7 +6803,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Workspace) GetId() string {
@@ -6737,7 +6964,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6749,7 +6976,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6762,7 +6989,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Loss) GetFound() *Replica {
@@ -6795,7 +7022,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6807,7 +7034,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6820,7 +7047,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Replica) GetRunner() string {
@@ -6921,7 +7148,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6933,7 +7160,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6946,7 +7173,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Branch) GetId() string {
@@ -7060,7 +7287,7 @@ type GrantKey struct {
 
 func (x *GrantKey) Reset() {
 	*x = GrantKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7072,7 +7299,7 @@ func (x *GrantKey) String() string {
 func (*GrantKey) ProtoMessage() {}
 
 func (x *GrantKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7085,7 +7312,7 @@ func (x *GrantKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantKey.ProtoReflect.Descriptor instead.
 func (*GrantKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *GrantKey) GetSeed() []byte {
@@ -7143,7 +7370,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7155,7 +7382,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7168,7 +7395,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Transfer) GetId() string {
@@ -7356,7 +7583,7 @@ type Mapping struct {
 
 func (x *Mapping) Reset() {
 	*x = Mapping{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7368,7 +7595,7 @@ func (x *Mapping) String() string {
 func (*Mapping) ProtoMessage() {}
 
 func (x *Mapping) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7381,7 +7608,7 @@ func (x *Mapping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mapping.ProtoReflect.Descriptor instead.
 func (*Mapping) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Mapping) GetSource() string {
@@ -7412,7 +7639,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7424,7 +7651,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7437,7 +7664,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Counts) GetPending() uint64 {
@@ -7495,7 +7722,7 @@ type Applied struct {
 
 func (x *Applied) Reset() {
 	*x = Applied{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7507,7 +7734,7 @@ func (x *Applied) String() string {
 func (*Applied) ProtoMessage() {}
 
 func (x *Applied) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7520,7 +7747,7 @@ func (x *Applied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Applied.ProtoReflect.Descriptor instead.
 func (*Applied) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Applied) GetId() string {
@@ -7581,7 +7808,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7593,7 +7820,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7606,7 +7833,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Answer) GetResult() isAnswer_Result {
@@ -7902,7 +8129,7 @@ type ArtifactDeclared struct {
 
 func (x *ArtifactDeclared) Reset() {
 	*x = ArtifactDeclared{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7914,7 +8141,7 @@ func (x *ArtifactDeclared) String() string {
 func (*ArtifactDeclared) ProtoMessage() {}
 
 func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7927,7 +8154,7 @@ func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactDeclared.ProtoReflect.Descriptor instead.
 func (*ArtifactDeclared) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ArtifactDeclared) GetArtifact() *Artifact {
@@ -7954,7 +8181,7 @@ type Counted struct {
 
 func (x *Counted) Reset() {
 	*x = Counted{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7966,7 +8193,7 @@ func (x *Counted) String() string {
 func (*Counted) ProtoMessage() {}
 
 func (x *Counted) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7979,7 +8206,7 @@ func (x *Counted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counted.ProtoReflect.Descriptor instead.
 func (*Counted) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Counted) GetChanged() uint32 {
@@ -8004,7 +8231,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8016,7 +8243,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8029,7 +8256,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Failure) GetReason() string {
@@ -8071,7 +8298,7 @@ type HeadsUpdated struct {
 
 func (x *HeadsUpdated) Reset() {
 	*x = HeadsUpdated{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8083,7 +8310,7 @@ func (x *HeadsUpdated) String() string {
 func (*HeadsUpdated) ProtoMessage() {}
 
 func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8096,7 +8323,7 @@ func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeadsUpdated.ProtoReflect.Descriptor instead.
 func (*HeadsUpdated) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{85}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *HeadsUpdated) GetChanged() uint32 {
@@ -8150,7 +8377,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8162,7 +8389,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8175,7 +8402,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{86}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -8585,7 +8812,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8597,7 +8824,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8610,7 +8837,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{87}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -8688,7 +8915,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8700,7 +8927,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8713,7 +8940,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{88}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Record) GetScope() string {
@@ -8791,7 +9018,7 @@ type PutRecord struct {
 
 func (x *PutRecord) Reset() {
 	*x = PutRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8803,7 +9030,7 @@ func (x *PutRecord) String() string {
 func (*PutRecord) ProtoMessage() {}
 
 func (x *PutRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8816,7 +9043,7 @@ func (x *PutRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRecord.ProtoReflect.Descriptor instead.
 func (*PutRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{89}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *PutRecord) GetRecord() *Record {
@@ -8847,7 +9074,7 @@ type Pool struct {
 
 func (x *Pool) Reset() {
 	*x = Pool{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8859,7 +9086,7 @@ func (x *Pool) String() string {
 func (*Pool) ProtoMessage() {}
 
 func (x *Pool) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8872,7 +9099,7 @@ func (x *Pool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pool.ProtoReflect.Descriptor instead.
 func (*Pool) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{90}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Pool) GetName() string {
@@ -8919,7 +9146,7 @@ type Pilot struct {
 
 func (x *Pilot) Reset() {
 	*x = Pilot{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8931,7 +9158,7 @@ func (x *Pilot) String() string {
 func (*Pilot) ProtoMessage() {}
 
 func (x *Pilot) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8944,7 +9171,7 @@ func (x *Pilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pilot.ProtoReflect.Descriptor instead.
 func (*Pilot) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{91}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Pilot) GetName() string {
@@ -9029,7 +9256,7 @@ type CreatePilot struct {
 
 func (x *CreatePilot) Reset() {
 	*x = CreatePilot{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9041,7 +9268,7 @@ func (x *CreatePilot) String() string {
 func (*CreatePilot) ProtoMessage() {}
 
 func (x *CreatePilot) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9054,7 +9281,7 @@ func (x *CreatePilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreatePilot.ProtoReflect.Descriptor instead.
 func (*CreatePilot) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{92}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *CreatePilot) GetPilot() *Pilot {
@@ -9090,7 +9317,7 @@ type MovedInstance struct {
 
 func (x *MovedInstance) Reset() {
 	*x = MovedInstance{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9102,7 +9329,7 @@ func (x *MovedInstance) String() string {
 func (*MovedInstance) ProtoMessage() {}
 
 func (x *MovedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9115,7 +9342,7 @@ func (x *MovedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedInstance.ProtoReflect.Descriptor instead.
 func (*MovedInstance) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{93}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *MovedInstance) GetId() string {
@@ -9154,7 +9381,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9166,7 +9393,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9179,7 +9406,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{94}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ImageName) GetAgent() string {
@@ -9247,7 +9474,7 @@ type ChangeImageNames struct {
 
 func (x *ChangeImageNames) Reset() {
 	*x = ChangeImageNames{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9259,7 +9486,7 @@ func (x *ChangeImageNames) String() string {
 func (*ChangeImageNames) ProtoMessage() {}
 
 func (x *ChangeImageNames) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9272,7 +9499,7 @@ func (x *ChangeImageNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeImageNames.ProtoReflect.Descriptor instead.
 func (*ChangeImageNames) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{95}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ChangeImageNames) GetGiven() []*ImageName {
@@ -9313,7 +9540,7 @@ type Holdings struct {
 
 func (x *Holdings) Reset() {
 	*x = Holdings{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9325,7 +9552,7 @@ func (x *Holdings) String() string {
 func (*Holdings) ProtoMessage() {}
 
 func (x *Holdings) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9338,7 +9565,7 @@ func (x *Holdings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holdings.ProtoReflect.Descriptor instead.
 func (*Holdings) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{96}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Holdings) GetAgents() []*Holding {
@@ -9368,7 +9595,7 @@ type Holding struct {
 
 func (x *Holding) Reset() {
 	*x = Holding{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[97]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9380,7 +9607,7 @@ func (x *Holding) String() string {
 func (*Holding) ProtoMessage() {}
 
 func (x *Holding) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[97]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9393,7 +9620,7 @@ func (x *Holding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holding.ProtoReflect.Descriptor instead.
 func (*Holding) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{97}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Holding) GetAgent() string {
@@ -9463,7 +9690,7 @@ var File_skerry_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbe\"\n" +
+	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xca#\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1d\n" +
@@ -9539,7 +9766,9 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\rmove_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\fmoveInstance\x12F\n" +
 	"\rchange_recipe\x18? \x01(\v2\x1f.skerry.raftlog.v1.ChangeRecipeH\x00R\fchangeRecipe\x12T\n" +
 	"\x12change_image_names\x18\x99\x02 \x01(\v2#.skerry.raftlog.v1.ChangeImageNamesH\x00R\x10changeImageNames\x12G\n" +
-	"\radvance_rerun\x18\x9a\x02 \x01(\v2\x1f.skerry.raftlog.v1.AdvanceRerunH\x00R\fadvanceRerunB\x04\n" +
+	"\radvance_rerun\x18\x9a\x02 \x01(\v2\x1f.skerry.raftlog.v1.AdvanceRerunH\x00R\fadvanceRerun\x12D\n" +
+	"\fsettle_rerun\x18\x9c\x02 \x01(\v2\x1e.skerry.raftlog.v1.SettleRerunH\x00R\vsettleRerun\x12D\n" +
+	"\fforget_rerun\x18\x9d\x02 \x01(\v2\x1e.skerry.raftlog.v1.ForgetRerunH\x00R\vforgetRerunB\x04\n" +
 	"\x02opB\n" +
 	"\n" +
 	"\b_lineage\">\n" +
@@ -9770,7 +9999,13 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06change\"@\n" +
 	"\fAdvanceRerun\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1a\n" +
-	"\bprogress\x18\x02 \x01(\fR\bprogress\"\x98\x02\n" +
+	"\bprogress\x18\x02 \x01(\fR\bprogress\"=\n" +
+	"\vSettleRerun\x12\x14\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
+	"\arefusal\x18\x02 \x01(\tR\arefusal\"5\n" +
+	"\vForgetRerun\x12\x16\n" +
+	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\x98\x02\n" +
 	"\bArtifact\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x12\n" +
@@ -9811,7 +10046,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1f\n" +
 	"\vshares_with\x18\x03 \x01(\tR\n" +
 	"sharesWith\x12!\n" +
-	"\fchain_shared\x18\x04 \x01(\bR\vchainShared\"\x9b\x02\n" +
+	"\fchain_shared\x18\x04 \x01(\bR\vchainShared\"\xb1\x02\n" +
 	"\x05Rerun\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x12\n" +
@@ -9819,12 +10054,18 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06digest\x18\x03 \x01(\tR\x06digest\x12 \n" +
 	"\texit_code\x18\x04 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12?\n" +
 	"\aunfixed\x18\x05 \x03(\v2%.skerry.raftlog.v1.Rerun.UnfixedEntryR\aunfixed\x12\x1a\n" +
-	"\bprogress\x18\x06 \x01(\fR\bprogress\x1a:\n" +
+	"\bprogress\x18\x06 \x01(\fR\bprogress\x12\x14\n" +
+	"\x05start\x18\a \x01(\fR\x05start\x1a:\n" +
 	"\fUnfixedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_exit_code\"y\n" +
+	"_exit_code\"\x80\x01\n" +
+	"\fRefusedRerun\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06runner\x18\x02 \x01(\tR\x06runner\x12.\n" +
+	"\x05rerun\x18\x03 \x01(\v2\x18.skerry.raftlog.v1.RerunR\x05rerun\x12\x18\n" +
+	"\arefusal\x18\x04 \x01(\tR\arefusal\"y\n" +
 	"\rArtifactUsage\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tartifacts\x18\x02 \x01(\rR\tartifacts\x12\x1a\n" +
@@ -9918,7 +10159,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\tcancelled\x18\x06 \x01(\rR\tcancelled\x12\x12\n" +
 	"\x04left\x18\a \x01(\rR\x04left\x12\x16\n" +
 	"\x06detail\x18\b \x01(\tR\x06detail\x12;\n" +
-	"\tmigration\x18\xc8\x01 \x01(\v2\x1c.skerry.raftlog.v1.MigrationR\tmigration\"\xf1\x03\n" +
+	"\tmigration\x18\xc8\x01 \x01(\v2\x1c.skerry.raftlog.v1.MigrationR\tmigration\"\xb9\x04\n" +
 	"\x05Agent\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x124\n" +
@@ -9928,7 +10169,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\barchived\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\barchived\x12\x1a\n" +
 	"\bdefaults\x18\x16 \x01(\fR\bdefaults\x12^\n" +
 	"\x12environment_copies\x18\x17 \x03(\v2/.skerry.raftlog.v1.Agent.EnvironmentCopiesEntryR\x11environmentCopies\x12.\n" +
-	"\x05rerun\x18\x18 \x01(\v2\x18.skerry.raftlog.v1.RerunR\x05rerun\x12\x1b\n" +
+	"\x05rerun\x18\x18 \x01(\v2\x18.skerry.raftlog.v1.RerunR\x05rerun\x12F\n" +
+	"\x0erefused_reruns\x18\x1a \x03(\v2\x1f.skerry.raftlog.v1.RefusedRerunR\rrefusedReruns\x12\x1b\n" +
 	"\bdeletion\x18\xc8\x01 \x01(\tR\bdeletion\x1aD\n" +
 	"\x16EnvironmentCopiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -10263,7 +10505,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 106)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -10314,64 +10556,67 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*UpdateArtifactCopies)(nil),  // 46: skerry.raftlog.v1.UpdateArtifactCopies
 	(*ChangeRecipe)(nil),          // 47: skerry.raftlog.v1.ChangeRecipe
 	(*AdvanceRerun)(nil),          // 48: skerry.raftlog.v1.AdvanceRerun
-	(*Artifact)(nil),              // 49: skerry.raftlog.v1.Artifact
-	(*ArtifactVersion)(nil),       // 50: skerry.raftlog.v1.ArtifactVersion
-	(*RecipeRecord)(nil),          // 51: skerry.raftlog.v1.RecipeRecord
-	(*Rerun)(nil),                 // 52: skerry.raftlog.v1.Rerun
-	(*ArtifactUsage)(nil),         // 53: skerry.raftlog.v1.ArtifactUsage
-	(*AuthorityKey)(nil),          // 54: skerry.raftlog.v1.AuthorityKey
-	(*Authority)(nil),             // 55: skerry.raftlog.v1.Authority
-	(*JoinToken)(nil),             // 56: skerry.raftlog.v1.JoinToken
-	(*CertificateHolder)(nil),     // 57: skerry.raftlog.v1.CertificateHolder
-	(*Runner)(nil),                // 58: skerry.raftlog.v1.Runner
-	(*RecordUsage)(nil),           // 59: skerry.raftlog.v1.RecordUsage
-	(*DailyUsage)(nil),            // 60: skerry.raftlog.v1.DailyUsage
-	(*Drain)(nil),                 // 61: skerry.raftlog.v1.Drain
-	(*Agent)(nil),                 // 62: skerry.raftlog.v1.Agent
-	(*Migration)(nil),             // 63: skerry.raftlog.v1.Migration
-	(*Obstacle)(nil),              // 64: skerry.raftlog.v1.Obstacle
-	(*Deletion)(nil),              // 65: skerry.raftlog.v1.Deletion
-	(*Erasure)(nil),               // 66: skerry.raftlog.v1.Erasure
-	(*DeletionStep)(nil),          // 67: skerry.raftlog.v1.DeletionStep
-	(*Timer)(nil),                 // 68: skerry.raftlog.v1.Timer
-	(*Inbox)(nil),                 // 69: skerry.raftlog.v1.Inbox
-	(*InboxEntry)(nil),            // 70: skerry.raftlog.v1.InboxEntry
-	(*Token)(nil),                 // 71: skerry.raftlog.v1.Token
-	(*Workspace)(nil),             // 72: skerry.raftlog.v1.Workspace
-	(*Loss)(nil),                  // 73: skerry.raftlog.v1.Loss
-	(*Replica)(nil),               // 74: skerry.raftlog.v1.Replica
-	(*Branch)(nil),                // 75: skerry.raftlog.v1.Branch
-	(*GrantKey)(nil),              // 76: skerry.raftlog.v1.GrantKey
-	(*Transfer)(nil),              // 77: skerry.raftlog.v1.Transfer
-	(*Mapping)(nil),               // 78: skerry.raftlog.v1.Mapping
-	(*Counts)(nil),                // 79: skerry.raftlog.v1.Counts
-	(*Applied)(nil),               // 80: skerry.raftlog.v1.Applied
-	(*Answer)(nil),                // 81: skerry.raftlog.v1.Answer
-	(*ArtifactDeclared)(nil),      // 82: skerry.raftlog.v1.ArtifactDeclared
-	(*Counted)(nil),               // 83: skerry.raftlog.v1.Counted
-	(*Failure)(nil),               // 84: skerry.raftlog.v1.Failure
-	(*HeadsUpdated)(nil),          // 85: skerry.raftlog.v1.HeadsUpdated
-	(*SnapshotRecord)(nil),        // 86: skerry.raftlog.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),        // 87: skerry.raftlog.v1.SnapshotHeader
-	(*Record)(nil),                // 88: skerry.raftlog.v1.Record
-	(*PutRecord)(nil),             // 89: skerry.raftlog.v1.PutRecord
-	(*Pool)(nil),                  // 90: skerry.raftlog.v1.Pool
-	(*Pilot)(nil),                 // 91: skerry.raftlog.v1.Pilot
-	(*CreatePilot)(nil),           // 92: skerry.raftlog.v1.CreatePilot
-	(*MovedInstance)(nil),         // 93: skerry.raftlog.v1.MovedInstance
-	(*ImageName)(nil),             // 94: skerry.raftlog.v1.ImageName
-	(*ChangeImageNames)(nil),      // 95: skerry.raftlog.v1.ChangeImageNames
-	(*Holdings)(nil),              // 96: skerry.raftlog.v1.Holdings
-	(*Holding)(nil),               // 97: skerry.raftlog.v1.Holding
-	nil,                           // 98: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 99: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	nil,                           // 100: skerry.raftlog.v1.Rerun.UnfixedEntry
-	nil,                           // 101: skerry.raftlog.v1.Runner.LabelsEntry
-	nil,                           // 102: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	(*timestamppb.Timestamp)(nil), // 103: google.protobuf.Timestamp
+	(*SettleRerun)(nil),           // 49: skerry.raftlog.v1.SettleRerun
+	(*ForgetRerun)(nil),           // 50: skerry.raftlog.v1.ForgetRerun
+	(*Artifact)(nil),              // 51: skerry.raftlog.v1.Artifact
+	(*ArtifactVersion)(nil),       // 52: skerry.raftlog.v1.ArtifactVersion
+	(*RecipeRecord)(nil),          // 53: skerry.raftlog.v1.RecipeRecord
+	(*Rerun)(nil),                 // 54: skerry.raftlog.v1.Rerun
+	(*RefusedRerun)(nil),          // 55: skerry.raftlog.v1.RefusedRerun
+	(*ArtifactUsage)(nil),         // 56: skerry.raftlog.v1.ArtifactUsage
+	(*AuthorityKey)(nil),          // 57: skerry.raftlog.v1.AuthorityKey
+	(*Authority)(nil),             // 58: skerry.raftlog.v1.Authority
+	(*JoinToken)(nil),             // 59: skerry.raftlog.v1.JoinToken
+	(*CertificateHolder)(nil),     // 60: skerry.raftlog.v1.CertificateHolder
+	(*Runner)(nil),                // 61: skerry.raftlog.v1.Runner
+	(*RecordUsage)(nil),           // 62: skerry.raftlog.v1.RecordUsage
+	(*DailyUsage)(nil),            // 63: skerry.raftlog.v1.DailyUsage
+	(*Drain)(nil),                 // 64: skerry.raftlog.v1.Drain
+	(*Agent)(nil),                 // 65: skerry.raftlog.v1.Agent
+	(*Migration)(nil),             // 66: skerry.raftlog.v1.Migration
+	(*Obstacle)(nil),              // 67: skerry.raftlog.v1.Obstacle
+	(*Deletion)(nil),              // 68: skerry.raftlog.v1.Deletion
+	(*Erasure)(nil),               // 69: skerry.raftlog.v1.Erasure
+	(*DeletionStep)(nil),          // 70: skerry.raftlog.v1.DeletionStep
+	(*Timer)(nil),                 // 71: skerry.raftlog.v1.Timer
+	(*Inbox)(nil),                 // 72: skerry.raftlog.v1.Inbox
+	(*InboxEntry)(nil),            // 73: skerry.raftlog.v1.InboxEntry
+	(*Token)(nil),                 // 74: skerry.raftlog.v1.Token
+	(*Workspace)(nil),             // 75: skerry.raftlog.v1.Workspace
+	(*Loss)(nil),                  // 76: skerry.raftlog.v1.Loss
+	(*Replica)(nil),               // 77: skerry.raftlog.v1.Replica
+	(*Branch)(nil),                // 78: skerry.raftlog.v1.Branch
+	(*GrantKey)(nil),              // 79: skerry.raftlog.v1.GrantKey
+	(*Transfer)(nil),              // 80: skerry.raftlog.v1.Transfer
+	(*Mapping)(nil),               // 81: skerry.raftlog.v1.Mapping
+	(*Counts)(nil),                // 82: skerry.raftlog.v1.Counts
+	(*Applied)(nil),               // 83: skerry.raftlog.v1.Applied
+	(*Answer)(nil),                // 84: skerry.raftlog.v1.Answer
+	(*ArtifactDeclared)(nil),      // 85: skerry.raftlog.v1.ArtifactDeclared
+	(*Counted)(nil),               // 86: skerry.raftlog.v1.Counted
+	(*Failure)(nil),               // 87: skerry.raftlog.v1.Failure
+	(*HeadsUpdated)(nil),          // 88: skerry.raftlog.v1.HeadsUpdated
+	(*SnapshotRecord)(nil),        // 89: skerry.raftlog.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),        // 90: skerry.raftlog.v1.SnapshotHeader
+	(*Record)(nil),                // 91: skerry.raftlog.v1.Record
+	(*PutRecord)(nil),             // 92: skerry.raftlog.v1.PutRecord
+	(*Pool)(nil),                  // 93: skerry.raftlog.v1.Pool
+	(*Pilot)(nil),                 // 94: skerry.raftlog.v1.Pilot
+	(*CreatePilot)(nil),           // 95: skerry.raftlog.v1.CreatePilot
+	(*MovedInstance)(nil),         // 96: skerry.raftlog.v1.MovedInstance
+	(*ImageName)(nil),             // 97: skerry.raftlog.v1.ImageName
+	(*ChangeImageNames)(nil),      // 98: skerry.raftlog.v1.ChangeImageNames
+	(*Holdings)(nil),              // 99: skerry.raftlog.v1.Holdings
+	(*Holding)(nil),               // 100: skerry.raftlog.v1.Holding
+	nil,                           // 101: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 102: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	nil,                           // 103: skerry.raftlog.v1.Rerun.UnfixedEntry
+	nil,                           // 104: skerry.raftlog.v1.Runner.LabelsEntry
+	nil,                           // 105: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	(*timestamppb.Timestamp)(nil), // 106: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	103, // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	106, // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
@@ -10414,174 +10659,178 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	44,  // 40: skerry.raftlog.v1.Command.declare_artifact:type_name -> skerry.raftlog.v1.DeclareArtifact
 	45,  // 41: skerry.raftlog.v1.Command.delete_artifact:type_name -> skerry.raftlog.v1.DeleteArtifact
 	46,  // 42: skerry.raftlog.v1.Command.update_artifact_copies:type_name -> skerry.raftlog.v1.UpdateArtifactCopies
-	59,  // 43: skerry.raftlog.v1.Command.record_usage:type_name -> skerry.raftlog.v1.RecordUsage
-	89,  // 44: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
-	70,  // 45: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
-	65,  // 46: skerry.raftlog.v1.Command.schedule_deletion:type_name -> skerry.raftlog.v1.Deletion
-	67,  // 47: skerry.raftlog.v1.Command.undo_deletion:type_name -> skerry.raftlog.v1.DeletionStep
-	67,  // 48: skerry.raftlog.v1.Command.execute_deletion:type_name -> skerry.raftlog.v1.DeletionStep
-	67,  // 49: skerry.raftlog.v1.Command.confirm_erasure:type_name -> skerry.raftlog.v1.DeletionStep
-	90,  // 50: skerry.raftlog.v1.Command.put_pool:type_name -> skerry.raftlog.v1.Pool
-	90,  // 51: skerry.raftlog.v1.Command.delete_pool:type_name -> skerry.raftlog.v1.Pool
-	92,  // 52: skerry.raftlog.v1.Command.create_pilot:type_name -> skerry.raftlog.v1.CreatePilot
-	91,  // 53: skerry.raftlog.v1.Command.end_pilot:type_name -> skerry.raftlog.v1.Pilot
-	91,  // 54: skerry.raftlog.v1.Command.remove_pilot:type_name -> skerry.raftlog.v1.Pilot
-	75,  // 55: skerry.raftlog.v1.Command.drop_branch:type_name -> skerry.raftlog.v1.Branch
-	93,  // 56: skerry.raftlog.v1.Command.move_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	62,  // 43: skerry.raftlog.v1.Command.record_usage:type_name -> skerry.raftlog.v1.RecordUsage
+	92,  // 44: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
+	73,  // 45: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
+	68,  // 46: skerry.raftlog.v1.Command.schedule_deletion:type_name -> skerry.raftlog.v1.Deletion
+	70,  // 47: skerry.raftlog.v1.Command.undo_deletion:type_name -> skerry.raftlog.v1.DeletionStep
+	70,  // 48: skerry.raftlog.v1.Command.execute_deletion:type_name -> skerry.raftlog.v1.DeletionStep
+	70,  // 49: skerry.raftlog.v1.Command.confirm_erasure:type_name -> skerry.raftlog.v1.DeletionStep
+	93,  // 50: skerry.raftlog.v1.Command.put_pool:type_name -> skerry.raftlog.v1.Pool
+	93,  // 51: skerry.raftlog.v1.Command.delete_pool:type_name -> skerry.raftlog.v1.Pool
+	95,  // 52: skerry.raftlog.v1.Command.create_pilot:type_name -> skerry.raftlog.v1.CreatePilot
+	94,  // 53: skerry.raftlog.v1.Command.end_pilot:type_name -> skerry.raftlog.v1.Pilot
+	94,  // 54: skerry.raftlog.v1.Command.remove_pilot:type_name -> skerry.raftlog.v1.Pilot
+	78,  // 55: skerry.raftlog.v1.Command.drop_branch:type_name -> skerry.raftlog.v1.Branch
+	96,  // 56: skerry.raftlog.v1.Command.move_instance:type_name -> skerry.raftlog.v1.MovedInstance
 	47,  // 57: skerry.raftlog.v1.Command.change_recipe:type_name -> skerry.raftlog.v1.ChangeRecipe
-	95,  // 58: skerry.raftlog.v1.Command.change_image_names:type_name -> skerry.raftlog.v1.ChangeImageNames
+	98,  // 58: skerry.raftlog.v1.Command.change_image_names:type_name -> skerry.raftlog.v1.ChangeImageNames
 	48,  // 59: skerry.raftlog.v1.Command.advance_rerun:type_name -> skerry.raftlog.v1.AdvanceRerun
-	4,   // 60: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	103, // 61: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	103, // 62: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	98,  // 63: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	96,  // 64: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
-	71,  // 65: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 66: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	54,  // 67: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	54,  // 68: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	56,  // 69: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	57,  // 70: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	71,  // 71: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	103, // 72: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	19,  // 73: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
-	72,  // 74: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
-	99,  // 75: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	52,  // 76: skerry.raftlog.v1.ForkAgent.rerun:type_name -> skerry.raftlog.v1.Rerun
-	61,  // 77: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	68,  // 78: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	30,  // 79: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	77,  // 80: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	79,  // 81: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	76,  // 82: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	74,  // 83: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	74,  // 84: skerry.raftlog.v1.ReassignWorkspace.backup:type_name -> skerry.raftlog.v1.Replica
-	12,  // 85: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 86: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	42,  // 87: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	74,  // 88: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	50,  // 89: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	50,  // 90: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
-	103, // 91: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	103, // 92: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	51,  // 93: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
-	100, // 94: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
-	54,  // 95: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	103, // 96: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	103, // 97: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	103, // 98: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	103, // 99: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	103, // 100: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	103, // 101: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	103, // 102: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	103, // 103: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	101, // 104: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	103, // 105: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	61,  // 106: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	96,  // 107: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
-	60,  // 108: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
-	103, // 109: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	103, // 110: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	103, // 111: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	63,  // 112: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
-	103, // 113: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	103, // 114: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	102, // 115: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	52,  // 116: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
-	64,  // 117: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
-	103, // 118: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
-	66,  // 119: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
-	103, // 120: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	103, // 121: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	103, // 122: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	103, // 123: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	103, // 124: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	103, // 125: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 126: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	103, // 127: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	74,  // 128: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	74,  // 129: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	73,  // 130: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	74,  // 131: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	74,  // 132: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	103, // 133: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	103, // 134: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	103, // 135: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	78,  // 136: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	79,  // 137: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	103, // 138: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	103, // 139: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	103, // 140: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	103, // 141: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	84,  // 142: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	58,  // 143: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	71,  // 144: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	72,  // 145: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	87,  // 146: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	85,  // 147: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 148: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	57,  // 149: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	55,  // 150: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	56,  // 151: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	62,  // 152: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	68,  // 153: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	83,  // 154: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	77,  // 155: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	75,  // 156: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	82,  // 157: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	49,  // 158: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	65,  // 159: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
-	49,  // 160: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	50,  // 161: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	87,  // 162: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	58,  // 163: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	62,  // 164: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	71,  // 165: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	72,  // 166: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	80,  // 167: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 168: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	57,  // 169: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	55,  // 170: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	56,  // 171: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	68,  // 172: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	69,  // 173: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	70,  // 174: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	77,  // 175: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	75,  // 176: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	49,  // 177: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	50,  // 178: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	53,  // 179: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	60,  // 180: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
-	88,  // 181: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
-	90,  // 182: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
-	91,  // 183: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
-	65,  // 184: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
-	93,  // 185: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
-	94,  // 186: skerry.raftlog.v1.SnapshotRecord.image_name:type_name -> skerry.raftlog.v1.ImageName
-	76,  // 187: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	103, // 188: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
-	103, // 189: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
-	103, // 190: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
-	103, // 191: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
-	88,  // 192: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
-	91,  // 193: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
-	103, // 194: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
-	103, // 195: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
-	91,  // 196: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
-	56,  // 197: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
-	92,  // 198: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
-	103, // 199: skerry.raftlog.v1.ImageName.changed:type_name -> google.protobuf.Timestamp
-	103, // 200: skerry.raftlog.v1.ImageName.imports_until:type_name -> google.protobuf.Timestamp
-	94,  // 201: skerry.raftlog.v1.ChangeImageNames.given:type_name -> skerry.raftlog.v1.ImageName
-	94,  // 202: skerry.raftlog.v1.ChangeImageNames.deleted:type_name -> skerry.raftlog.v1.ImageName
-	94,  // 203: skerry.raftlog.v1.ChangeImageNames.imported:type_name -> skerry.raftlog.v1.ImageName
-	94,  // 204: skerry.raftlog.v1.ChangeImageNames.expired:type_name -> skerry.raftlog.v1.ImageName
-	97,  // 205: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
-	206, // [206:206] is the sub-list for method output_type
-	206, // [206:206] is the sub-list for method input_type
-	206, // [206:206] is the sub-list for extension type_name
-	206, // [206:206] is the sub-list for extension extendee
-	0,   // [0:206] is the sub-list for field type_name
+	49,  // 60: skerry.raftlog.v1.Command.settle_rerun:type_name -> skerry.raftlog.v1.SettleRerun
+	50,  // 61: skerry.raftlog.v1.Command.forget_rerun:type_name -> skerry.raftlog.v1.ForgetRerun
+	4,   // 62: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
+	106, // 63: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	106, // 64: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	101, // 65: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	99,  // 66: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
+	74,  // 67: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	12,  // 68: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	57,  // 69: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	57,  // 70: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	59,  // 71: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	60,  // 72: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	74,  // 73: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	106, // 74: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	19,  // 75: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
+	75,  // 76: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
+	102, // 77: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	54,  // 78: skerry.raftlog.v1.ForkAgent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	64,  // 79: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	71,  // 80: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	30,  // 81: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	80,  // 82: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	82,  // 83: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	79,  // 84: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	77,  // 85: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	77,  // 86: skerry.raftlog.v1.ReassignWorkspace.backup:type_name -> skerry.raftlog.v1.Replica
+	12,  // 87: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 88: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	42,  // 89: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	77,  // 90: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	52,  // 91: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	52,  // 92: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
+	106, // 93: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	106, // 94: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	53,  // 95: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
+	103, // 96: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
+	54,  // 97: skerry.raftlog.v1.RefusedRerun.rerun:type_name -> skerry.raftlog.v1.Rerun
+	57,  // 98: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	106, // 99: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	106, // 100: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	106, // 101: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	106, // 102: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	106, // 103: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	106, // 104: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	106, // 105: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	106, // 106: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	104, // 107: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	106, // 108: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	64,  // 109: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	99,  // 110: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
+	63,  // 111: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
+	106, // 112: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	106, // 113: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	106, // 114: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	66,  // 115: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
+	106, // 116: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	106, // 117: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	105, // 118: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	54,  // 119: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	55,  // 120: skerry.raftlog.v1.Agent.refused_reruns:type_name -> skerry.raftlog.v1.RefusedRerun
+	67,  // 121: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
+	106, // 122: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
+	69,  // 123: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
+	106, // 124: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	106, // 125: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	106, // 126: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	106, // 127: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	106, // 128: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	106, // 129: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 130: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	106, // 131: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	77,  // 132: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	77,  // 133: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	76,  // 134: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	77,  // 135: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	77,  // 136: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	106, // 137: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	106, // 138: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	106, // 139: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	81,  // 140: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	82,  // 141: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	106, // 142: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	106, // 143: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	106, // 144: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	106, // 145: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	87,  // 146: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	61,  // 147: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	74,  // 148: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	75,  // 149: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	90,  // 150: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	88,  // 151: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 152: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	60,  // 153: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	58,  // 154: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	59,  // 155: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	65,  // 156: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	71,  // 157: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	86,  // 158: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	80,  // 159: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	78,  // 160: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	85,  // 161: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	51,  // 162: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	68,  // 163: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
+	51,  // 164: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	52,  // 165: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	90,  // 166: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	61,  // 167: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	65,  // 168: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	74,  // 169: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	75,  // 170: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	83,  // 171: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 172: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	60,  // 173: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	58,  // 174: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	59,  // 175: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	71,  // 176: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	72,  // 177: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	73,  // 178: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	80,  // 179: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	78,  // 180: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	51,  // 181: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	52,  // 182: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	56,  // 183: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	63,  // 184: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
+	91,  // 185: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	93,  // 186: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
+	94,  // 187: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
+	68,  // 188: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
+	96,  // 189: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	97,  // 190: skerry.raftlog.v1.SnapshotRecord.image_name:type_name -> skerry.raftlog.v1.ImageName
+	79,  // 191: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	106, // 192: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
+	106, // 193: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
+	106, // 194: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
+	106, // 195: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
+	91,  // 196: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
+	94,  // 197: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
+	106, // 198: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
+	106, // 199: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
+	94,  // 200: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
+	59,  // 201: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
+	95,  // 202: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
+	106, // 203: skerry.raftlog.v1.ImageName.changed:type_name -> google.protobuf.Timestamp
+	106, // 204: skerry.raftlog.v1.ImageName.imports_until:type_name -> google.protobuf.Timestamp
+	97,  // 205: skerry.raftlog.v1.ChangeImageNames.given:type_name -> skerry.raftlog.v1.ImageName
+	97,  // 206: skerry.raftlog.v1.ChangeImageNames.deleted:type_name -> skerry.raftlog.v1.ImageName
+	97,  // 207: skerry.raftlog.v1.ChangeImageNames.imported:type_name -> skerry.raftlog.v1.ImageName
+	97,  // 208: skerry.raftlog.v1.ChangeImageNames.expired:type_name -> skerry.raftlog.v1.ImageName
+	100, // 209: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
+	210, // [210:210] is the sub-list for method output_type
+	210, // [210:210] is the sub-list for method input_type
+	210, // [210:210] is the sub-list for extension type_name
+	210, // [210:210] is the sub-list for extension extendee
+	0,   // [0:210] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -10649,6 +10898,8 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_ChangeRecipe)(nil),
 		(*Command_ChangeImageNames)(nil),
 		(*Command_AdvanceRerun)(nil),
+		(*Command_SettleRerun)(nil),
+		(*Command_ForgetRerun)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[7].OneofWrappers = []any{}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[47].OneofWrappers = []any{
@@ -10657,9 +10908,9 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*ChangeRecipe_Share)(nil),
 		(*ChangeRecipe_Release)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[52].OneofWrappers = []any{}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[58].OneofWrappers = []any{}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[81].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[54].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[61].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[84].OneofWrappers = []any{
 		(*Answer_Failure)(nil),
 		(*Answer_Runner)(nil),
 		(*Answer_Token)(nil),
@@ -10679,7 +10930,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Answer_Artifact)(nil),
 		(*Answer_Deletion)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[86].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[89].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Runner)(nil),
 		(*SnapshotRecord_Agent)(nil),
@@ -10706,14 +10957,14 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_MovedInstance)(nil),
 		(*SnapshotRecord_ImageName)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[89].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[92].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   103,
+			NumMessages:   106,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
