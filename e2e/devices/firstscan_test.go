@@ -10,6 +10,8 @@ import (
 )
 
 // A hung npu-smi must not keep a restarted runner from its executions: a gang would end.
+//
+//skerry:test exempt=restarted: it counts the starts that waited for a scan
 func TestOnlyAnIdleRunnerWaitsForItsFirstScan(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

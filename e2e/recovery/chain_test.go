@@ -36,6 +36,7 @@ func TestI11ChainSurvivesItsEnvironmentsAndItsRunner(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=restarted: it chooses the step at which the coordinator loses the variables
 func TestI2RerunFromTheSourcesSurvivesKill9(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one")

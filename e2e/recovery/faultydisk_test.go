@@ -152,7 +152,7 @@ func TestI3StartThatItsRunnerFailsRunsOnceElsewhere(t *testing.T) {
 	}
 }
 
-//skerry:test exempt=cold: it pulls on a chosen runner
+//skerry:test exempt=cold,restarted: it pulls on a chosen runner, and then destroys the disk from which that runner would start
 func TestImageThatOnlyAFailedDiskHasIsPulledAgain(t *testing.T) {
 	t.Parallel()
 	s := newDiskSite(t)

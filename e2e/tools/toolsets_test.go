@@ -109,6 +109,7 @@ func TestPeopleTools(t *testing.T) {
 	s.Shows("read_inbox", `{}`, "notice  dev  -t: <b>")
 }
 
+//skerry:test exempt=restarted: it needs a worker process that is still alive, to fill the limit
 func TestWorkersMakeRoomAndRebuildTheirIndex(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "runnerd.yaml")
 	devtest.WriteFile(t, config, "tools: {max_workers: 1}\n")
