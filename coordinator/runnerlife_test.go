@@ -127,6 +127,24 @@ func TestDrainOfARunnerThatIsAway(t *testing.T) {
 	})
 }
 
+func TestADrainOutlastsARestartOfItsRunner(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		k, a := start(t), newNamed("a")
+		a.SetLive(1)
+		stop := k.run(a)
+		admin := k.as(k.token("admin", "root"))
+		must[skerryv1.DrainRunnerResponse](t)(admin.runners.DrainRunner(t.Context(), drain(&skerryv1.DrainRunnerRequest{Runner: "a", DeadlineS: proto.Uint32(5)})))
+		stop()
+		time.Sleep(20 * time.Second)
+		a.SetLive(0)
+		k.run(a)
+		waittest.Until(k.t, "drained", func() bool { return k.schedule("a") == "drained" })
+		if d := k.state.Read().Runner("a").GetDrain(); d.GetDetail() != "no executions remain" {
+			t.Errorf("drain %v", d)
+		}
+	})
+}
+
 func TestADrainsDetailIsCorrectedWhenItsRunnerHasReturned(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		k, a := start(t), newNamed("a")

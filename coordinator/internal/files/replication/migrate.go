@@ -50,7 +50,10 @@ type Migrator struct {
 
 // migration is one drain's work in flight on this leader. Instances and images do not wait
 // behind busy workspaces.
-type migration struct{ workspaces, instances attempts }
+type migration struct {
+	workspaces, instances attempts
+	rounds                rounds
+}
 
 // attempts runs moves, and remembers how they ended.
 type attempts struct {
@@ -67,9 +70,14 @@ type pendingMove struct {
 
 type failure struct {
 	err error
-	// final: the attempt began after the deadline, so there will be no other.
-	final bool
+	// round is the one in which the attempt began.
+	round round
 	ended time.Time
+}
+
+// finalIn reports whether there will be no other attempt.
+func (f failure) finalIn(now round) bool {
+	return f.err != nil && now.last && f.round == now
 }
 
 // Retain forgets finished drains. With nil, it waits for all jobs and forgets everything.
@@ -106,11 +114,12 @@ func (m *Migrator) jobOf(r *raftlogv1.Runner) *migration {
 // Advance starts the moves that a draining runner still needs, and returns its
 // progress. It ends when nothing is left, or all that is left has failed after the deadline.
 func (m *Migrator) Advance(ctx context.Context, r *raftlogv1.Runner, past bool) *raftlogv1.Migration {
-	view, job := m.Mover.Store.Read(), &m.jobOf(r).workspaces
+	view, job := m.Mover.Store.Read(), m.jobOf(r)
 	// After a leader change, no failure is final until the runners have reconnected.
 	past = past && !slices.ContainsFunc(view.Runners(), func(r *raftlogv1.Runner) bool {
 		return r.GetState() == skerryv1.RunnerUp && m.Mover.Links.Get(r.GetName()) == nil
 	})
+	now := job.rounds.current(view.Runners(), m.Mover.Links, r.GetDrain(), m.Mover.Store.Now(), past)
 	last := r.GetDrain().GetMigration()
 	out := &raftlogv1.Migration{To: last.GetTo(), Workspaces: last.GetWorkspaces(), Ended: true}
 	var moves []pendingMove
@@ -129,7 +138,7 @@ func (m *Migrator) Advance(ctx context.Context, r *raftlogv1.Runner, past bool) 
 	for _, ws := range view.Restoring() {
 		if view.Branch(ws.GetHandover()).GetRunner() == r.GetName() || ws.GetRestore().GetRunner() == r.GetName() {
 			out.WorkspacesLeft++
-			out.Ended = m.giveUpRestore(out, r, ws, past) && out.GetEnded()
+			out.Ended = m.giveUpRestore(out, r, ws, now.last) && out.GetEnded()
 		}
 	}
 	for _, v := range view.ArtifactsAt(r.GetName()) {
@@ -138,8 +147,9 @@ func (m *Migrator) Advance(ctx context.Context, r *raftlogv1.Runner, past bool) 
 			moves = append(moves, pendingMove{v.GetId(), func() error { return m.copyArtifact(ctx, r, v) }})
 		}
 	}
-	job.tryAll(out, moves, past)
-	m.advanceInstances(ctx, out, r, past && out.GetEnded()) // an instance may wait for its workspace
+	job.workspaces.tryAll(out, moves, now)
+	now.last = now.last && out.GetEnded() // an instance may wait for its workspace
+	m.advanceInstances(ctx, out, r, now)
 	return out
 }
 
@@ -151,7 +161,7 @@ func (j *attempts) last(id string) failure {
 
 // tryAll reports the last failures in out, and starts an attempt for each move whose last one was not
 // final. It begins with those that have waited longest, so that moves that keep failing starve no others.
-func (j *attempts) tryAll(out *raftlogv1.Migration, moves []pendingMove, past bool) {
+func (j *attempts) tryAll(out *raftlogv1.Migration, moves []pendingMove, now round) {
 	ended := map[string]time.Time{}
 	for _, move := range moves {
 		last := j.last(move.id)
@@ -159,16 +169,16 @@ func (j *attempts) tryAll(out *raftlogv1.Migration, moves []pendingMove, past bo
 		if last.err != nil {
 			report(out, move.id, last.err)
 		}
-		out.Ended = out.GetEnded() && last.final
+		out.Ended = out.GetEnded() && last.finalIn(now)
 	}
 	slices.SortStableFunc(moves, func(a, b pendingMove) int { return ended[a.id].Compare(ended[b.id]) })
 	for _, move := range moves {
-		if j.last(move.id).final {
+		if j.last(move.id).finalIn(now) {
 			continue
 		}
 		j.pool.Go(move.id, func() error {
 			err := move.attempt()
-			j.failures.Store(move.id, failure{err: err, final: past && err != nil, ended: time.Now()})
+			j.failures.Store(move.id, failure{err: err, round: now, ended: time.Now()})
 			return err
 		})
 	}

@@ -35,10 +35,10 @@ type imageCopier interface {
 }
 
 // advanceInstances is the part of Advance for instances and named images.
-func (m *Migrator) advanceInstances(ctx context.Context, out *raftlogv1.Migration, r *raftlogv1.Runner, past bool) {
+func (m *Migrator) advanceInstances(ctx context.Context, out *raftlogv1.Migration, r *raftlogv1.Runner, now round) {
 	instances, names, err := m.instancesLeft(ctx, r.GetName())
 	if err != nil {
-		m.reportUnlisted(out, r.GetName(), past, err)
+		m.reportUnlisted(out, r.GetName(), now.last, err)
 		return
 	}
 	out.InstancesLeft, out.ImagesLeft = uint32(len(instances)), uint32(len(names))
@@ -54,9 +54,9 @@ func (m *Migrator) advanceInstances(ctx context.Context, out *raftlogv1.Migratio
 	for _, n := range names { // last, because they stay usable meanwhile
 		moves = append(moves, pendingMove{"image " + n.GetName() + " of " + n.GetAgent(), func() error { return m.copyImage(ctx, r, n) }})
 	}
-	m.jobOf(r).instances.tryAll(out, moves, past)
+	m.jobOf(r).instances.tryAll(out, moves, now)
 	for _, i := range live {
-		out.Ended = out.GetEnded() && past
+		out.Ended = out.GetEnded() && now.last
 		busy := problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "it moves when it has stopped (skerry instance stop)", "it is %s", i.GetState())
 		report(out, i.GetId(), cmp.Or[error](checkMovable(i), busy))
 	}

@@ -23,7 +23,8 @@ const (
 // mayRespondSoon reports whether a drain that is past its deadline still waits for a runner that does not
 // respond. After a change of leader, a runner counts as up until it has had the time to connect.
 func mayRespondSoon(r *raftlogv1.Runner, now time.Time) bool {
-	return r.GetState() == skerryv1.RunnerUp && now.Before(r.GetDrain().GetDeadline().AsTime().Add(cancelledFor))
+	expected := r.GetState() == skerryv1.RunnerUp || links.MayBeRestarting(r, r.GetDrain(), now)
+	return expected && now.Before(r.GetDrain().GetDeadline().AsTime().Add(cancelledFor))
 }
 
 // endMissedWork applies a drain's deadline to each runner that was unreachable at that time, and is back.
