@@ -111,7 +111,8 @@ func (m *model) checkPlan(decisions map[string]Decision) {
 		if d.Runners != nil && !j.accepts(d.Runners) || d.Busy && !m.foreign && !m.outages {
 			m.fatalf("%+v got %+v", j.Request, d)
 		}
-		if d.Reserved != nil && (!j.overdue(m.now) || !j.accepts(d.Reserved)) {
+		partOfAGang := m.outages && len(d.Reserved) < j.nodes()
+		if d.Reserved != nil && (!j.overdue(m.now) || !j.accepts(d.Reserved) && !partOfAGang) {
 			m.fatalf("%+v reserves %q", j.Request, d.Reserved)
 		}
 		for _, name := range d.Runners {

@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -46,6 +47,7 @@ const lookahead = 512
 func (s *State) Plan(now time.Time, requests []*Request) map[string]Decision {
 	p := &planner{State: s, now: now, decisions: make(map[string]Decision, len(requests))}
 	waiting := p.keepPromises(requests)
+	maps.DeleteFunc(s.broken, func(_ string, b *brokenReservation) bool { return !now.Before(b.until) })
 	p.rooms = s.rooms(now)
 	p.findEldest(waiting)
 	overtaken := map[string]bool{}
@@ -61,7 +63,8 @@ func (s *State) Plan(now time.Time, requests []*Request) map[string]Decision {
 	}
 	// A request that can neither begin nor reserve must not count against its party's later ones.
 	active := slices.DeleteFunc(slices.Clone(waiting), func(r *Request) bool {
-		return s.Promised(r.ID) || len(r.Runners) == 0 || !r.overdue(now) && p.choose(r) == nil
+		nowhere := len(r.Runners) == 0 && s.broken[r.ID] == nil
+		return s.Promised(r.ID) || nowhere || !r.overdue(now) && p.choose(r) == nil
 	})
 	p.order(active)
 	reserving := 0
@@ -196,6 +199,11 @@ func (p *planner) grant(r *Request, runners []string, busy bool) {
 
 func (p *planner) reserve(r *Request) {
 	runners, at := p.earliest(r)
+	if runners == nil {
+		runners, at = p.remainingOf(r)
+	} else {
+		delete(p.broken, r.ID)
+	}
 	for _, name := range runners {
 		p.runners[name].reservation = &reservation{id: r.ID, at: at, spare: p.rooms[name].freeAt(at) - r.Chips}
 	}

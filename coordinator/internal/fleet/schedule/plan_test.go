@@ -252,6 +252,24 @@ func TestAPromiseHoldsWhileItsRequestAcceptsIt(t *testing.T) {
 	wantPlan(t, s, 0, "b, a", ask("1", 1, "b"), ask("2", 1, "a"))
 }
 
+func TestAGangsReservationOutlastsARestartOfOneRunner(t *testing.T) {
+	for _, first := range []string{"a", "b"} {
+		s := stateWith(chips(2), chips(2, lease("x", "bob", 1, time.Hour)))
+		long := ask("2", 2, "a", of("cy"), within(2*time.Hour))
+		s.Plan(epoch, []*Request{ask("1", 2, first, gang(2, "a b"), overdue), long})
+		s.Forget(epoch, "b")
+		without := ask("1", 2, "a", gang(2, "a"), overdue)
+		if first == "b" {
+			without.Runners = nil
+		}
+		wantPlan(t, s, restartTime-time.Second, "reserves a, kept", without, long)
+		if due := s.Deadline(epoch, nil); !due.Equal(epoch.Add(restartTime)) {
+			t.Errorf("the next plan is due at %s", due)
+		}
+		wantPlan(t, s, restartTime, "waits, a", without, long)
+	}
+}
+
 func TestAGangKeepsItsOtherChipsWhenARunnerDisconnects(t *testing.T) {
 	s := stateWith(chips(1), chips(1))
 	wantPlan(t, s, 0, "a b", ask("1", 1, "a", gang(2, "b")))

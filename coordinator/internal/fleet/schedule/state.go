@@ -17,6 +17,8 @@ type State struct {
 	shares   shares
 	runners  map[string]*runner
 	promises map[string]*promise
+	// broken is by request.
+	broken map[string]*brokenReservation
 	// eldest is by family, as of the last plan.
 	eldest map[string]*eldest
 	// forgotten is when the accounts were last pruned.
@@ -47,7 +49,8 @@ type promise struct {
 
 // New returns a State without runners.
 func New() *State {
-	return &State{shares: shares{accounts: map[accountKey]account{}}, runners: map[string]*runner{}, promises: map[string]*promise{}}
+	return &State{shares: shares{accounts: map[accountKey]account{}}, runners: map[string]*runner{}, promises: map[string]*promise{},
+		broken: map[string]*brokenReservation{}}
 }
 
 // SetWeights replaces the weights of projects.
@@ -92,7 +95,9 @@ func (s *State) Report(now time.Time, name string, report Report) {
 // Forget drops a runner that has disconnected, and the promises of its chips.
 func (s *State) Forget(now time.Time, name string) {
 	s.Report(now, name, Report{})
+	lost := s.runners[name].reservation
 	delete(s.runners, name)
+	s.noteBroken(now, lost)
 	for id, p := range s.promises {
 		switch {
 		case !p.taken && slices.Contains(p.runners, name):
@@ -187,6 +192,9 @@ func (s *State) Deadline(now time.Time, requests []*Request) (first time.Time) {
 	}
 	for _, p := range s.promises {
 		note(p.until)
+	}
+	for _, b := range s.broken {
+		note(b.until)
 	}
 	for _, e := range s.eldest {
 		note(e.since.Add(maxPassed))
