@@ -33,7 +33,9 @@ var vocabulary = func() map[string][]string {
 	words := map[string][]string{}
 	for fields, values := range map[string]string{
 		"agent agents subject ancestors ArchiveAgent.name": someAgents,
-		"agent_parent": absent + "ann",
+		"agent_parent":       absent + "ann",
+		"ForgetRerun.parent": "ann",
+		"ForgetRerun.id":     someAgents,
 		"runner to target_runner RegisterRunner.name SetRunnerState.name ScheduleRunner.name RemoveRunner.name": someRunners,
 		"CertificateHolder.name DenyMember.name": "r1 " + somePilots,
 		"SetReplication.target JoinToken.name":   absent + "r1 r2",
@@ -221,6 +223,13 @@ func (g generator) prelude() []*raftlogv1.Command {
 		declare("av_0", "art_0", "ann", "r1", "a", "a"),
 	}
 	all = append(all, declare("av_3", "art_2", "ann", "r1", "f", "x"), declare("av_4", "art_3", "ann", "r1", "g", "x"), keepRecipe(3, 10, 10, ""), keepRecipe(4, 12, 3, "av_r3"))
+	if g.oneIn(4) { // a rerun of ann was refused
+		child := &raftlogv1.Token{Id: "tk_rerun", Hash: []byte("rerun"), Role: skerryv1.RoleAgent, Subject: "kid", Parent: "tk_0"}
+		all = append(all,
+			&raftlogv1.Command{Op: &raftlogv1.Command_ForkAgent{ForkAgent: &raftlogv1.ForkAgent{Mint: &raftlogv1.MintToken{Token: child},
+				Workspace: &raftlogv1.Workspace{Id: "ws_4", Runner: "r1"}, Rerun: &raftlogv1.Rerun{Start: []byte{1}}}}},
+			&raftlogv1.Command{Op: &raftlogv1.Command_SettleRerun{SettleRerun: &raftlogv1.SettleRerun{Agent: "kid", Refusal: "a"}}})
+	}
 	if g.oneIn(2) { // ann's first workspace visits r2
 		all = append(all,
 			&raftlogv1.Command{Op: &raftlogv1.Command_ReassignWorkspace{ReassignWorkspace: &raftlogv1.ReassignWorkspace{Workspace: "ws_0", Epoch: 1, To: "r2", BranchId: "br_1", Visit: true, Handover: true}}},

@@ -38,6 +38,11 @@ type imageCopier interface {
 func (m *Migrator) advanceInstances(ctx context.Context, out *raftlogv1.Migration, r *raftlogv1.Runner, now round) {
 	instances, names, err := m.instancesLeft(ctx, r.GetName())
 	if err != nil {
+		// The runner's last report may lack its newest instances, so a restart must not end the migration.
+		restarting := r.GetState() == skerryv1.RunnerUp || links.MayBeRestarting(r, r.GetDrain(), m.Mover.Store.Now())
+		if restarting && rpcerr.RunnerAway(err) {
+			out.Ended = false
+		}
 		m.reportUnlisted(out, r.GetName(), now.last, err)
 		return
 	}
