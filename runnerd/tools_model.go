@@ -78,7 +78,7 @@ func (m ModelTools) checkRequestFields(g *grantBuilder) {
 		case slices.Contains([]string{"model", "messages", "tools", "stream", "n"}, name):
 			g.refuse(field, "is set by Skerry", "remove it")
 		case err != nil:
-			g.refuse(field, "is not a JSON value", "quote keys that are numbers")
+			g.refuse(field, "is not a JSON value", "use finite numbers, and quote keys such as true or null")
 		}
 	}
 }

@@ -82,7 +82,7 @@ func TestSecondHelloIsCheckedToo(t *testing.T) {
 func TestHandshakeWithRetry(t *testing.T) {
 	cert, pool := certificate(t, "a.example")
 	retried := make(chan bool, 1)
-	server := tls.NewListener(listenTCP(t), &tls.Config{Certificates: []tls.Certificate{cert}, CurvePreferences: []tls.CurveID{tls.CurveP384}})
+	server := tls.NewListener(listenTCP(t), &tls.Config{Certificates: []tls.Certificate{cert}, CurvePreferences: []tls.CurveID{tls.X25519}})
 	address := serveOn(t, server, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		retried <- r.TLS.HelloRetryRequest
 		hello(w, r)

@@ -16,12 +16,29 @@ import (
 // Adapt changes the duration and integer flags of c and its subcommands, and
 // returns c. An integer flag is a size if its usage mentions bytes.
 func Adapt(c *cobra.Command) *cobra.Command {
+	adaptAll(c)
+	usage := c.UsageFunc()
+	c.SetUsageFunc(func(shown *cobra.Command) error {
+		shown.LocalFlags().VisitAll(showAsSwitch)
+		shown.InheritedFlags().VisitAll(showAsSwitch)
+		return usage(shown)
+	})
+	return c
+}
+
+// showAsSwitch keeps pflag from printing "[=true|false]" after a boolean flag in the help.
+func showAsSwitch(f *pflag.Flag) {
+	if f.Value.Type() == "bool" {
+		f.Value = struct{ pflag.Value }{f.Value}
+	}
+}
+
+func adaptAll(c *cobra.Command) {
 	c.Flags().VisitAll(adapt)
 	c.PersistentFlags().VisitAll(adapt)
 	for _, sub := range c.Commands() {
-		Adapt(sub)
+		adaptAll(sub)
 	}
-	return c
 }
 
 func adapt(f *pflag.Flag) {

@@ -73,7 +73,7 @@ func TestSpellingsExist(t *testing.T) {
 	var help strings.Builder
 	var collect func(*cobra.Command)
 	collect = func(c *cobra.Command) {
-		help.WriteString(strings.Join(useWord.FindAllString(c.Use, -1), " ") + " " + strings.ReplaceAll(c.LocalFlags().FlagUsages(), "\n", " "))
+		help.WriteString(strings.Join(useWord.FindAllString(c.Use, -1), " ") + " " + strings.NewReplacer("\n", " ", "[=true|false]", "").Replace(c.LocalFlags().FlagUsages()))
 		for _, child := range c.Commands() {
 			collect(child)
 		}

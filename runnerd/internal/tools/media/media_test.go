@@ -36,11 +36,11 @@ func TestImagesFit(t *testing.T) {
 	}
 }
 
-// slowFile stands for a decoder that works for a second between reads.
+// slowFile stands for a decoder that works for a second on each 4 KiB.
 type slowFile struct{ *bytes.Reader }
 
 func (f slowFile) ReadAt(p []byte, offset int64) (int, error) {
-	<-time.After(time.Second)
+	<-time.After(time.Duration(len(p)) * time.Second / 4096)
 	return f.Reader.ReadAt(p, offset)
 }
 
