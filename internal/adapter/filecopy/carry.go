@@ -130,7 +130,8 @@ func (t *timing) renewBuiltInputs() {
 	var missed []*step
 	for _, modified := range t.project.targets.NewerPrerequisites(withoutTimes(kept), inputs) {
 		for _, s := range byTime[modified.UnixNano()] {
-			if s.renews = !t.outdated[s.path] && t.mayCarry(s); !s.renews {
+			s.renews = !t.outdated[s.path] && t.mayCarry(s)
+			if !s.renews {
 				missed = append(missed, s)
 			}
 		}

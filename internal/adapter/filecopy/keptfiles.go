@@ -174,7 +174,9 @@ func (t *timing) builtBeforeRenewal(outputs map[string]*step, earlier map[int64]
 	for file, s := range outputs {
 		for renewal, edited := range earlier {
 			isBetween := !s.time.Before(edited) && s.time.UnixNano() < renewal
-			if other, known := between[file]; isBetween && (!known || edited.Before(other)) {
+			other, known := between[file]
+			earliest := !known || edited.Before(other)
+			if isBetween && earliest {
 				between[file] = edited
 			}
 		}

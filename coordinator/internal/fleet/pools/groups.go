@@ -32,7 +32,8 @@ func (f *fleet) usable(view state.Reader, pool string) (pilots []*machine) {
 			continue
 		}
 		m.commands = l.Running.Load() + l.Queued.Load()
-		m.group, m.Nodes, m.occupied = p.GetGroup(), sizes[p.GetGroup()], m.commands > 0 || hasInstances(l)
+		m.group, m.Nodes = p.GetGroup(), sizes[p.GetGroup()]
+		m.occupied = m.commands > 0 || hasInstances(l)
 		if m.Name == m.group { // it comes first, so that it gets rank 0
 			i := slices.IndexFunc(append(pilots, m), func(other *machine) bool { return other.group == m.group })
 			pilots = slices.Insert(pilots, i, m)
