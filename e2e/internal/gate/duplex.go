@@ -5,6 +5,8 @@ import (
 	"io"
 	"net/http"
 	"sync/atomic"
+
+	"skerry.internal/internal/base/relay"
 )
 
 // serveFullDuplex lets a response begin before the end of the request's body. An HTTP/1 connection is then
@@ -15,7 +17,7 @@ func serveFullDuplex(next http.Handler, w http.ResponseWriter, r *http.Request) 
 		return
 	}
 	_ = http.NewResponseController(w).EnableFullDuplex() // the gate's server supports it
-	body := &watchedBody{ReadCloser: r.Body}
+	body := &watchedBody{ReadCloser: relay.Body(r.Body)}
 	r = r.WithContext(r.Context()) // a copy, because the server inspects the original's body
 	r.Body = body
 	next.ServeHTTP(earlyCloser{w, body}, r)

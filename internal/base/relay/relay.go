@@ -1,7 +1,11 @@
 // Package relay lets an HTTP handler pass a request's body on while it writes the response.
 package relay
 
-import "net/http"
+import (
+	"io"
+	"net/http"
+	"sync/atomic"
+)
 
 // Handler wraps a reverse proxy, whose transport reads the request's body in a goroutine of its own.
 //
@@ -16,6 +20,33 @@ func Handler(proxy http.Handler) http.Handler {
 		if r.ProtoMajor == 1 && r.ContentLength < 0 {
 			w.Header().Set("Connection", "close")
 		}
+		if r.ProtoMajor == 1 {
+			r = r.WithContext(r.Context()) // a copy, because the server inspects the original's body
+			r.Body = Body(r.Body)
+		}
 		proxy.ServeHTTP(w, r)
 	})
+}
+
+// Body leaves it to the server to close the body of an HTTP/1 request. A reverse proxy closes the body before
+// it returns, and that would wait for the transport's read. The response would not end until the client sends more.
+func Body(of io.Reader) io.ReadCloser { return &body{source: of} }
+
+type body struct {
+	source io.Reader
+	closed atomic.Bool
+}
+
+// Read implements io.Reader.
+func (b *body) Read(p []byte) (int, error) {
+	if b.closed.Load() {
+		return 0, http.ErrBodyReadAfterClose
+	}
+	return b.source.Read(p)
+}
+
+// Close implements io.Closer.
+func (b *body) Close() error {
+	b.closed.Store(true)
+	return nil
 }
