@@ -116,20 +116,22 @@ func TestI11ADrainOfInstancesContinuesUnderTheNextLeader(t *testing.T) {
 
 func TestI11AMigrationOutlastsARestartOfEitherRunner(t *testing.T) {
 	for _, name := range []string{"one", "two"} {
-		virtual(t, func(t *testing.T) {
-			s := startSite(t, 1, "one", "two")
-			ada := s.tenant("ada")
-			id := ada.start(&startRequest{Runner: "one"}).GetId()
-			ada.write(id, "/f")
-			call(t, s.runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "one", Migrate: true, DeadlineS: new(uint32(5))})
-			s.hosts[name].kill()
-			time.Sleep(30 * time.Second)
-			s.hosts[name].start()
-			waittest.Until(t, "the drain ends", func() bool { return s.leader().state.Read().Runner("one").GetSchedule() == skerryv1.RunnerDrained })
-			if i := ada.get(id); i.GetRunner() != "two" {
-				t.Errorf("after a restart of %s: %v", name, i)
-			}
-			ada.wantFiles(id, "/", "f")
+		t.Run(name, func(t *testing.T) {
+			virtual(t, func(t *testing.T) {
+				s := startSite(t, 1, "one", "two")
+				ada := s.tenant("ada")
+				id := ada.start(&startRequest{Runner: "one"}).GetId()
+				ada.write(id, "/f")
+				call(t, s.runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "one", Migrate: true, DeadlineS: new(uint32(5))})
+				s.hosts[name].kill()
+				time.Sleep(30 * time.Second)
+				s.hosts[name].start()
+				waittest.Until(t, "the drain ends", func() bool { return s.leader().state.Read().Runner("one").GetSchedule() == skerryv1.RunnerDrained })
+				if i := ada.get(id); i.GetRunner() != "two" {
+					t.Errorf("after a restart of %s: %v", name, i)
+				}
+				ada.wantFiles(id, "/", "f")
+			})
 		})
 	}
 }
