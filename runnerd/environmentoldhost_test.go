@@ -32,16 +32,27 @@ func testTool(t *testing.T, name string) string {
 //skerry:test needs=python3.6
 func TestOldestPipEnvironment(t *testing.T) {
 	t.Parallel()
+	checkPipEnvironment(t, "3.6", "21.3")
+}
+
+//skerry:test needs=python3.15
+func TestNewestPipEnvironment(t *testing.T) {
+	t.Parallel()
+	checkPipEnvironment(t, "3.15", "")
+}
+
+// checkPipEnvironment uses a version of Python as the host's. pip is the start of its pip's version.
+func checkPipEnvironment(t *testing.T, python, pip string) {
 	x := newIndex(t)
 	x.add(wheel("alpha", "1.0", "import be_ta\n", "be-ta>=1"))
 	x.add(wheel("alpha", "2.0", "", "be-ta>=9"))
 	x.add(wheel("be_ta", "1.5", ""))
 	h := openEnvironmentHost(t, t.TempDir(), x, func(cfg *Config) {
-		cfg.Environments.Python, cfg.Sandbox.ReadOnly = testTool(t, "python3.6/bin/python"), []string{testTools}
+		cfg.Environments.Python, cfg.Sandbox.ReadOnly = testTool(t, "python"+python+"/bin/python"), []string{testTools}
 	}, nil)
 	env := h.create("old")
 	r := h.ready(h.change(env.ID, envmgr.OpInstall, "alpha"))
-	if names(r) != "alpha=1.0 be-ta=1.5" || !strings.HasPrefix(r.Tools["pip"], "21.3") || !strings.HasPrefix(r.Platform.Version, "3.6.") {
+	if names(r) != "alpha=1.0 be-ta=1.5" || !strings.HasPrefix(r.Tools["pip"], pip) || !strings.HasPrefix(r.Platform.Version, python+".") {
 		t.Fatalf("%s by %v on %v", names(r), r.Tools, r.Platform)
 	}
 	for i, file := range []string{"alpha-1.0-py3-none-any.whl", "be_ta-1.5-py3-none-any.whl"} {

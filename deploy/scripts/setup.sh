@@ -69,6 +69,7 @@ for_old-bwrap() { for_bootstrap; later+=(old_bubblewrap); }
 for_packages() { later+=(micromamba_program packages); }
 for_python-dev() { [ -n "$(compgen -G "/usr/include/python3*/Python.h")" ] || need+=(python3-dev); }
 for_python3.6() { later+=(oldest_python); }
+for_python3.15() { later+=(newest_python); }
 for_qemu() { for_bootstrap; later+=(emulation); }
 for_r() { [ -x /usr/bin/R ] || need+=(r-base-core); }
 for_rattler() { later+=(rattler); }
@@ -112,7 +113,7 @@ for_bootstrap() {
 
 for_tools() {
 	for tool in test acl apptainer chromium clients debian docker dockerd e2b helm ipykernel irkernel mcp1 micromamba mkdocs nginx old-bwrap \
-		packages python-dev python3.6 qemu r rattler renv slurm snakemake sshd tcsh torch uv; do
+		packages python-dev python3.6 python3.15 qemu r rattler renv slurm snakemake sshd tcsh torch uv; do
 		for_$tool
 	done
 }
@@ -332,6 +333,7 @@ tool() { # directory, what it has when it is there, package
 uv() { tool uv bin/uv uv==0.14.1; }
 rattler() { tool rattler rattler/__init__.py py-rattler==0.30.2; }
 oldest_python() { conda_tool python3.6 bin/pip python=3.6 pip=21.3; }
+newest_python() { conda_tool python3.15 bin/pip python=3.15 pip; }
 python312() { conda_tool python3.12 bin/pip python=3.12 pip; }
 micromamba_program() { conda_tool micromamba bin/micromamba 'micromamba>=2'; }
 apptainer() { conda_tool apptainer bin/apptainer apptainer; }

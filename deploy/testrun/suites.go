@@ -30,7 +30,7 @@ var suites = []suite{
 // A change to installerPaths adds all tests that need one of installerTools.
 var (
 	installerPaths = []string{"envmgr/"}
-	installerTools = []string{"micromamba", "packages", "python3.6", "r", "rattler", "uv"}
+	installerTools = []string{"micromamba", "packages", "python3.6", "python3.15", "r", "rattler", "uv"}
 )
 
 // touches reports whether the edits include a file below one of the paths, other than a test.

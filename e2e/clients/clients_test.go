@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -50,8 +51,9 @@ func newOthers(t *testing.T) *devtest.Others {
 }
 
 // install builds the wheel of the Python client twice, which must give the same
-// bytes, and installs it into a new environment.
-func install(t *testing.T, o *devtest.Others) {
+// bytes, and installs it into a new environment. It returns the program of a second
+// environment, which has only the client and the newest Python.
+func install(t *testing.T, o *devtest.Others) (newest string) {
 	t.Helper()
 	uv := filepath.Join(filepath.Dir(devtest.ClientTools), "uv/bin/uv")
 	var built [2][]byte
@@ -73,31 +75,39 @@ func install(t *testing.T, o *devtest.Others) {
 	venv := filepath.Join(o.Dir, "venv")
 	o.Python = filepath.Join(venv, "bin", "python")
 	o.Run(t, ".", nil, uv, "venv", "--quiet", "--no-config", "--python", "/usr/bin/python3", venv)
-	from := []string{"pip", "install", "--quiet", "--no-config", "--python", o.Python, "--no-index", "--find-links", filepath.Join(devtest.ClientTools, "wheels")}
-	o.Run(t, ".", nil, uv, append(from, wheels[0])...)
+	from := []string{"pip", "install", "--quiet", "--no-config", "--no-index", "--find-links", filepath.Join(devtest.ClientTools, "wheels"), "--python"}
+	o.Run(t, ".", nil, uv, append(from, o.Python, wheels[0])...)
 	o.Run(t, ".", nil, o.Python, "-c", "import skerry") // with what it says it needs, and no more
-	o.Run(t, ".", nil, uv, append(from, "--requirements", "requirements.txt")...)
+	o.Run(t, ".", nil, uv, append(from, o.Python, "--requirements", "requirements.txt")...)
+
+	venv = filepath.Join(o.Dir, "newest")
+	newest = filepath.Join(venv, "bin", "python")
+	o.Run(t, ".", nil, uv, "venv", "--quiet", "--no-config", "--python", filepath.Join(filepath.Dir(devtest.ClientTools), "python3.15/bin/python"), venv)
+	o.Run(t, ".", nil, uv, append(from, newest, wheels[0])...)
+	return newest
 }
 
 // Clients in other languages do an agent's work on real daemons: the project's
 // own for Python, and the official ones of the Model Context Protocol.
 //
-//skerry:test needs=clients,uv
+//skerry:test needs=clients,python3.15,uv
 func TestClients(t *testing.T) {
 	t.Parallel() // it waits, mostly
 	o := newOthers(t)
-	install(t, o)
+	newest := install(t, o)
 	agent := func(name string) []string {
 		_, token := o.Agent(name)
 		return []string{"SKERRY_ENDPOINT=" + o.Ready.Endpoint, "SKERRY_TOKEN=" + token}
 	}
-	t.Run("Python", func(t *testing.T) {
-		t.Parallel()
-		cert, key := devtest.Certificate(t, t.TempDir())
-		token := devtest.Succeed(t, o.Admin().Tokens.CreateToken, &skerryv1.CreateTokenRequest{Subject: "python", Permissions: []string{"host-ports"}}).Secret
-		more := []string{"SKERRY_ENDPOINT=" + o.Ready.Endpoint, "SKERRY_TOKEN=" + token, "SKERRY_TEST_WHEEL=" + o.Wheel, "SKERRY_TEST_CERTIFICATE=" + cert, "SKERRY_TEST_KEY=" + key}
-		o.Run(t, "../../deploy/python/tests", more, o.Python, "-m", "unittest")
-	})
+	for name, python := range map[string]string{"Python": o.Python, "NewestPython": newest} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cert, key := devtest.Certificate(t, t.TempDir())
+			token := devtest.Succeed(t, o.Admin().Tokens.CreateToken, &skerryv1.CreateTokenRequest{Subject: strings.ToLower(name), Permissions: []string{"host-ports"}}).Secret
+			more := []string{"SKERRY_ENDPOINT=" + o.Ready.Endpoint, "SKERRY_TOKEN=" + token, "SKERRY_TEST_WHEEL=" + o.Wheel, "SKERRY_TEST_CERTIFICATE=" + cert, "SKERRY_TEST_KEY=" + key}
+			o.Run(t, "../../deploy/python/tests", more, python, "-m", "unittest")
+		})
+	}
 	t.Run("MCPPython", func(t *testing.T) {
 		t.Parallel()
 		o.Run(t, ".", agent("mcp-python"), o.Python, "session.py", o.Wheel, o.Ready.Endpoint+"/mcp", filepath.Join(devtest.BinDir, "skerry")+" mcp")

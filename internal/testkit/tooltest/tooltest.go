@@ -43,6 +43,7 @@ var Files = map[string][]string{
 	"packages":   {Dir + "/packages"},
 	"python-dev": {"/usr/include/python3*/Python.h"},
 	"python3.6":  {Dir + "/python3.6"},
+	"python3.15": {Dir + "/python3.15"},
 	"qemu":       {Dir + "/qemu-user", Dir + "/busybox-*"},
 	"r":          {"/usr/bin/R", "/usr/bin/Rscript"},
 	"rattler":    {Dir + "/rattler"},
