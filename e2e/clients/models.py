@@ -125,6 +125,8 @@ def toolsets():
 
 def filler(schema):
     """Returns what a model in strict mode sends for a parameter that it does not need."""
+    if "anyOf" in schema:  # the SDK also allows null, but drops it, so that would test nothing
+        return filler(schema["anyOf"][0])
     if "enum" in schema:
         return schema["enum"][-1]
     return {"string": "", "array": [], "boolean": False}.get(schema["type"], schema.get("minimum", 0))
