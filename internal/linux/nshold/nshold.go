@@ -7,7 +7,8 @@
 //
 // A supervisor connects, sends its namespaces, and disconnects when the sandbox has ended. A lease's are released
 // when a later probe has had one of the devices, because opening a device makes the driver forget its last
-// owner. An idle device keeps the namespaces of its last few probes.
+// owner. A probe that was cut off may not have opened it, and releases nothing. An idle device keeps
+// the namespaces of its last few probes.
 //
 // The holder is a process of its own, because the driver's records outlast a restart of the daemon.
 // The daemon starts it and stays connected (client.go), and the next daemon finds it by its socket.
@@ -33,6 +34,9 @@ const (
 	probeMark = "probe"
 	maxLabel  = 16 << 10
 )
+
+// CutOff is the last message of a supervisor whose sandbox did not exit by itself.
+const CutOff = "cut-off"
 
 // Label returns the message with which a supervisor sends its namespaces.
 func Label(probe bool, devices []string) string {
@@ -96,6 +100,11 @@ func (h *holder) follow(s *sandbox) {
 		})
 		if waitErr != nil || err != nil || n == 0 {
 			return
+		}
+		if string(label[:n]) == CutOff {
+			h.mu.Lock()
+			s.replaces = nil
+			h.mu.Unlock()
 		}
 		messages, _ := unix.ParseSocketControlMessage(control[:controlLen]) // without one, there is nothing to hold
 		for i := range messages {

@@ -87,9 +87,14 @@ func TestNamespacesAreHeldUntilALaterProbe(t *testing.T) {
 	}
 	waittest.For(t, "the first probe's release", first.held)
 	lease.end()
+	cut := start(true, "b")
+	if _, err := cut.conn.Write([]byte(CutOff)); err != nil {
+		t.Fatal(err)
+	}
+	cut.end()
 	last := start(true, "b")
 	if lease.held() == nil {
-		t.Error("the lease was released before the probe after it had ended")
+		t.Error("the lease was released before a probe after it had run to its end")
 	}
 	last.end()
 	waittest.For(t, "the lease's release", lease.held)

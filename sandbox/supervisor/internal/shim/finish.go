@@ -33,7 +33,7 @@ func (p *process) verdict(usage wire.Usage) wire.Exit {
 // record completes a verdict and writes it. By now no process of the command is alive.
 func (p *process) record(exit wire.Exit) error {
 	p.network.close()
-	p.holder.end()
+	p.holder.end(exit)
 	exit.Started, exit.Ended, exit.LeftoverProcesses = p.started, p.ended, p.out.leftover
 	exit.HostMemory, exit.InitPID = p.out.oomKills.Host > 0, p.identity.Init.PID
 	if p.input != nil {

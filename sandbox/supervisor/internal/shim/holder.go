@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/nshold"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -56,8 +57,12 @@ func (h *holder) send(pid int) {
 }
 
 // end reports that the sandbox has ended.
-func (h *holder) end() {
-	if h != nil {
-		_ = unix.Shutdown(h.conn, unix.SHUT_WR)
+func (h *holder) end(exit wire.Exit) {
+	if h == nil {
+		return
 	}
+	if exit.Kind != wire.KindExited {
+		_ = wire.Send(h.conn, []byte(nshold.CutOff)) // it fails only if the holder is gone
+	}
+	_ = unix.Shutdown(h.conn, unix.SHUT_WR)
 }
