@@ -109,3 +109,29 @@ func TestAJobVisitsAndKeepsItsResult(t *testing.T) {
 		s.awaitHome(ann)
 	}
 }
+
+func TestAGangKeepsItsReservationWhileARunnerRestarts(t *testing.T) {
+	for _, down := range []string{"one", "two"} {
+		t.Run(down, func(t *testing.T) {
+			t.Parallel()
+			a := newGangCluster(t, ", reserve_after: 1ms")
+			ada, _ := a.Agent("ada")
+			bob, _ := a.Agent("bob")
+			eve, _ := a.Agent("eve")
+			busy := bob.Start(t, "sleep 600", &skerryv1.RunOptions{Runner: "two", Npu: 1, TimeoutS: 900})
+			awaitFreeChips(a, "two", 1)
+			gang := ada.Start(t, "true", gangOf(3, 2))
+			awaitWaiting(a, ada, gang.Id, "are kept for it")
+			long := eve.Start(t, "true", &skerryv1.RunOptions{Runner: "three", Npu: 2, TimeoutS: 3000})
+			awaitWaiting(a, eve, long.Id, "kept for an earlier request")
+			a.Crash(down)
+			a.Nodes[down].Start()
+			a.Up(down)
+			a.Cancel(bob, busy.Id)
+			gang, long = ada.Wait(t, gang.Id), eve.Wait(t, long.Id)
+			if gang.State != skerryv1.StateCompleted || long.Times.Started.AsTime().Before(gang.Times.Started.AsTime()) {
+				t.Errorf("want the gang before the long command, got %v and %v", gang, long)
+			}
+		})
+	}
+}

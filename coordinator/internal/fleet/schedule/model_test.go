@@ -111,8 +111,7 @@ func (m *model) checkPlan(decisions map[string]Decision) {
 		if d.Runners != nil && !j.accepts(d.Runners) || d.Busy && !m.foreign && !m.outages {
 			m.fatalf("%+v got %+v", j.Request, d)
 		}
-		partOfAGang := m.outages && len(d.Reserved) < j.nodes()
-		if d.Reserved != nil && (!j.overdue(m.now) || !j.accepts(d.Reserved) && !partOfAGang) {
+		if d.Reserved != nil && (!j.overdue(m.now) || !j.accepts(d.Reserved)) {
 			m.fatalf("%+v reserves %q", j.Request, d.Reserved)
 		}
 		for _, name := range d.Runners {

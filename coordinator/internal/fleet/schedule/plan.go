@@ -2,7 +2,6 @@ package schedule
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 )
@@ -22,7 +21,8 @@ func limitFrom(now time.Time, limit time.Duration) time.Time {
 
 // reservation keeps a runner's chips for a request.
 type reservation struct {
-	id string
+	id    string
+	chips int
 	// at is when the time limits make sure that the request fits. spare chips are free then besides its own.
 	at    time.Time
 	spare int
@@ -47,7 +47,6 @@ const lookahead = 512
 func (s *State) Plan(now time.Time, requests []*Request) map[string]Decision {
 	p := &planner{State: s, now: now, decisions: make(map[string]Decision, len(requests))}
 	waiting := p.keepPromises(requests)
-	maps.DeleteFunc(s.broken, func(_ string, b *brokenReservation) bool { return !now.Before(b.until) })
 	p.rooms = s.rooms(now)
 	p.findEldest(waiting)
 	overtaken := map[string]bool{}
@@ -55,6 +54,7 @@ func (s *State) Plan(now time.Time, requests []*Request) map[string]Decision {
 		r.next, r.reservation = nil, nil
 		overtaken[r.overtaken] = true
 	}
+	p.keepBroken()
 	p.findMostFree()
 	for _, r := range waiting {
 		if overtaken[r.ID] {
@@ -63,8 +63,7 @@ func (s *State) Plan(now time.Time, requests []*Request) map[string]Decision {
 	}
 	// A request that can neither begin nor reserve must not count against its party's later ones.
 	active := slices.DeleteFunc(slices.Clone(waiting), func(r *Request) bool {
-		nowhere := len(r.Runners) == 0 && s.broken[r.ID] == nil
-		return s.Promised(r.ID) || nowhere || !r.overdue(now) && p.choose(r) == nil
+		return s.Promised(r.ID) || len(r.Runners) == 0 || !r.overdue(now) && p.choose(r) == nil
 	})
 	p.order(active)
 	reserving := 0
@@ -176,13 +175,14 @@ func (p *planner) obstacle(r *Request, name string) Obstacle {
 	switch {
 	case p.rooms[name].limits(r):
 		return FamilyLimit
-	case kept != nil && r.Chips > kept.spare && !endsBy(limitFrom(p.now, r.Limit), kept.at):
+	case kept != nil && kept.id != r.ID && r.Chips > kept.spare && !endsBy(limitFrom(p.now, r.Limit), kept.at):
 		return KeptForOther
 	}
 	return NoObstacle
 }
 
 func (p *planner) grant(r *Request, runners []string, busy bool) {
+	p.endBroken(r.ID)
 	p.notePassing(r, runners)
 	until := limitFrom(p.now, r.Limit)
 	for _, name := range runners {
@@ -199,13 +199,11 @@ func (p *planner) grant(r *Request, runners []string, busy bool) {
 
 func (p *planner) reserve(r *Request) {
 	runners, at := p.earliest(r)
-	if runners == nil {
-		runners, at = p.remainingOf(r)
-	} else {
-		delete(p.broken, r.ID)
+	if runners != nil {
+		p.endBroken(r.ID)
 	}
 	for _, name := range runners {
-		p.runners[name].reservation = &reservation{id: r.ID, at: at, spare: p.rooms[name].freeAt(at) - r.Chips}
+		p.runners[name].reservation = &reservation{id: r.ID, chips: r.Chips, at: at, spare: p.rooms[name].freeAt(at) - r.Chips}
 	}
 	for _, tier := range append([][]string{r.Others}, r.Runners...) {
 		for _, name := range tier {
@@ -223,7 +221,7 @@ func (p *planner) earliest(r *Request) (runners []string, at time.Time) {
 	bySoonest := func(names []string) (able []string) {
 		for _, name := range names {
 			room := p.rooms[name]
-			if room != nil && p.runners[name].reservation == nil && p.runners[name].Usable >= r.Chips && !room.limits(r) {
+			if room != nil && !p.runners[name].reservedForOther(r) && p.runners[name].Usable >= r.Chips && !room.limits(r) {
 				times[name] = room.fitsAt(p.now, r.Chips)
 				able = append(able, name)
 			}

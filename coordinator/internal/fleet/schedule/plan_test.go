@@ -253,21 +253,27 @@ func TestAPromiseHoldsWhileItsRequestAcceptsIt(t *testing.T) {
 }
 
 func TestAGangsReservationOutlastsARestartOfOneRunner(t *testing.T) {
-	for _, first := range []string{"a", "b"} {
+	both, long := ask("1", 2, "a", gang(2, "b"), overdue), ask("2", 2, "a", of("cy"), within(2*time.Hour))
+	afterDisconnection := func() *State {
 		s := stateWith(chips(2), chips(2, lease("x", "bob", 1, time.Hour)))
-		long := ask("2", 2, "a", of("cy"), within(2*time.Hour))
-		s.Plan(epoch, []*Request{ask("1", 2, first, gang(2, "a b"), overdue), long})
+		wantPlan(t, s, 0, "reserves a b, kept", both, long)
 		s.Forget(epoch, "b")
-		without := ask("1", 2, "a", gang(2, "a"), overdue)
-		if first == "b" {
-			without.Runners = nil
-		}
-		wantPlan(t, s, restartTime-time.Second, "reserves a, kept", without, long)
-		if due := s.Deadline(epoch, nil); !due.Equal(epoch.Add(restartTime)) {
-			t.Errorf("the next plan is due at %s", due)
-		}
-		wantPlan(t, s, restartTime, "waits, a", without, long)
+		wantPlan(t, s, 0, "kept", long)
+		return s
 	}
+
+	s := afterDisconnection()
+	wantPlan(t, s, restartTime-time.Second, "waits, kept", both, long)
+	if due := s.Deadline(epoch, nil); !due.Equal(epoch.Add(restartTime)) {
+		t.Errorf("the next plan is due at %s", due)
+	}
+	wantPlan(t, s, restartTime, "waits, a", both, long)
+
+	s = afterDisconnection()
+	s.Report(epoch, "b", chips(2))
+	wantPlan(t, s, time.Second, "a b, waits", both, long)
+	s.Withdraw(epoch, "1")
+	wantPlan(t, s, time.Second, "a", long)
 }
 
 func TestAGangKeepsItsOtherChipsWhenARunnerDisconnects(t *testing.T) {

@@ -37,6 +37,10 @@ type runner struct {
 	overtaken string
 }
 
+func (r *runner) reservedForOther(than *Request) bool {
+	return r.reservation != nil && r.reservation.id != than.ID
+}
+
 // promise is a grant that some runners have not reported yet.
 type promise struct {
 	Request
