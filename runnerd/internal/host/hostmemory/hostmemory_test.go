@@ -145,6 +145,11 @@ func TestI12ARestartLosesNoKill(t *testing.T) {
 		if small := k.Explain(ended(20, 450)); small.HostMemory || k.UnknownVictim(small) == "" {
 			t.Errorf("want only a suspicion for a command that may have been spared: %+v", small)
 		}
+		killed := ended(40, 2)
+		killed.Code = new(137)
+		if got := k.Explain(killed); got.HostMemory || k.UnknownVictim(got) == "" {
+			t.Errorf("want only a suspicion for a small command that was killed at some time: %+v", got)
+		}
 		if !k.Explain(ended(30, 900)).HostMemory {
 			t.Error("a command that had most of the memory is not marked")
 		}

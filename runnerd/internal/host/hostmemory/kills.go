@@ -31,6 +31,8 @@ type kill struct {
 	Lineage []int `json:"lineage,omitempty"`
 	// Spared is the size of the process that the kernel would have killed next.
 	Spared int64 `json:"spared"`
+	// Missed is set if no daemon ran, so that the time of the kill says little.
+	Missed bool `json:"missed,omitempty"`
 }
 
 // Kills finds the victims among sandboxes that share the daemon's cgroup. A nil Kills finds none.
@@ -190,6 +192,7 @@ func (k *Kills) UnknownVictim(exit supervisor.Exit) string {
 // claim reports whether the kill hit a command. killed says that it ended with SIGKILL.
 func (k *kill) claim(exit supervisor.Exit, killed bool) bool {
 	soon := exit.Ended.Sub(k.Before) < exitTime
+	killed = killed && !k.Missed
 	switch {
 	case !k.during(exit):
 		return false
