@@ -10,7 +10,7 @@ import (
 )
 
 // keptRefusals limits the refused reruns in an agent's record.
-const keptRefusals = 20
+const keptRefusals = 200
 
 // RerunsChains reports whether all coordinators know reruns from the sources.
 func (r Reader) RerunsChains() bool { return r.ActiveVersion() >= chainVersion }

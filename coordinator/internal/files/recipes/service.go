@@ -72,7 +72,7 @@ func (s Service) RerunArtifact(ctx context.Context, req *connect.Request[skerryv
 	} else {
 		s.Reruns.begin(start, func(ctx context.Context) { s.Reruns.startCommand(ctx, start, requestOf(r.Document, req.Msg)) })
 		if start.await(ctx, until) && start.refused() {
-			s.Reruns.forget(id)
+			_ = s.Reruns.remove(ctx, id) // the caller gets no id to ask with; what remains expires
 			return nil, start.err
 		}
 	}
