@@ -23,8 +23,8 @@ const (
 // mayRespondSoon reports whether a drain that is past its deadline still waits for a runner that does not
 // respond. After a change of leader, a runner counts as up until it has had the time to connect.
 func mayRespondSoon(r *raftlogv1.Runner, now time.Time) bool {
-	expected := r.GetState() == skerryv1.RunnerUp || links.MayBeRestarting(r, r.GetDrain(), now)
-	return expected && now.Before(r.GetDrain().GetDeadline().AsTime().Add(cancelledFor))
+	connecting := r.GetState() == skerryv1.RunnerUp && now.Before(r.GetDrain().GetDeadline().AsTime().Add(cancelledFor))
+	return connecting || links.MayBeRestarting(r, r.GetDrain(), now)
 }
 
 // endMissedWork applies a drain's deadline to each runner that was unreachable at that time, and is back.
