@@ -90,6 +90,7 @@ func TestVariables(t *testing.T) {
 		`export A=$PWD B=$UID`:                                    {late, path},
 		`. /missing 2>/dev/null`:                                  {late, path},
 		`if [ -e /dev/davinci0 ]; then export A=1; fi`:            {late, path},
+		`if [ "$(umask)" = 0077 ]; then export A=1; fi`:           {late, path},
 		`if command -v missing >/dev/null; then export A=1; fi`:   {late, path},
 		`if [ -f ~/.profile ]; then export A=1; fi`:               {late, path},
 		`export A=1; exit`:                                        {"A=1", late, path},

@@ -42,9 +42,9 @@ func (h *scriptHost) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// call notices the builtins that search the host for programs, or resolve links there.
+// call notices the builtins that search the host for programs, resolve links there, or read its umask.
 func (h *scriptHost) call(_ context.Context, args []string) ([]string, error) {
-	if slices.Contains([]string{"command", "type", "pwd"}, args[0]) {
+	if slices.Contains([]string{"command", "type", "pwd", "umask"}, args[0]) {
 		h.incomplete.Store(true)
 	}
 	return args, nil
