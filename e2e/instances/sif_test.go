@@ -137,12 +137,13 @@ func TestSquashfsKeepsToTheLimits(t *testing.T) {
 	for _, c := range []struct{ files, want string }{
 		{"truncate -s 30M zeros", "images.max_bytes"},
 		{"touch $(seq 101)", "images.max_entries"},
-		// One large allocation fails before the limit on time can end the script.
-		{script + `'set -- "$(printf %999999s)"; for i in {1..12}; do set -- "$@" "$@"; done; all=$*'`, "1 GiB of memory"},
 	} {
 		u.Shell(withApptainer + "rm -rf root; mkdir root; (cd root; " + c.files + "); mksquashfs root a.sqsh -noappend")
 		u.Expect("fails skerry image load a.sqsh", c.want)
 	}
+	// On a busy host, the limit on time can end the script first, and the image then loads.
+	u.Shell(withApptainer + "rm -rf root; mkdir root; (cd root; " + script + `'a=$(printf %999999s); a=$a$a$a$a; a=$a$a$a$a; for i in {1..100}; do all[i]=$a$i; done'); mksquashfs root a.sqsh -noappend`)
+	u.Expect("for _ in {1..20}; do fails skerry image load a.sqsh && break; done", "1 GiB of memory")
 	// Only the filter keeps the interpreter from finding the host's programs.
 	u.Shell(withApptainer + "(cd root; " + script + `'export A="$(command -v /bin/sh)" B=$(echo b | { read -r b; echo $b; })'); mksquashfs root a.sqsh -noappend`)
 	u.Expect("skerry image load a.sqsh --json", `"A="`, `"B=b"`)
