@@ -15,6 +15,8 @@ type chip struct {
 	device  Device
 	driver  string // that found it; "": none has since the start
 	drained bool
+	// undrained is when an admin last returned it.
+	undrained time.Time
 	// passed is when it passed its latest probe; zero: it must pass one before it is
 	// offered.
 	passed time.Time

@@ -1,6 +1,9 @@
 package npu
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
 
 // Action says what a vendor's fault code means for a chip and its lease.
 type Action string
@@ -73,6 +76,12 @@ func (f *Fault) Spoils(outcome Outcome) bool {
 
 // needsAdmin reports whether neither a test program nor a reset can clear the fault.
 func needsAdmin(f *Fault) bool { return f != nil && f.Action == ActionQuarantine }
+
+// overruled reports whether an admin has returned an idle chip since the reading of a fault began.
+// That reading must not quarantine it again; a later one may. mu is held.
+func (k *Keeper) overruled(c *chip, f *Fault, began time.Time) bool {
+	return needsAdmin(f) && began.Before(c.undrained) && k.holder(c) == ""
+}
 
 // quarantineByCode quarantines a chip if its fault asks for that. mu is held.
 func (k *Keeper) quarantineByCode(c *chip, f *Fault) {

@@ -26,6 +26,23 @@ func TestOnlyAnAdminLiftsAQuarantineByCode(t *testing.T) {
 	})
 }
 
+func TestAScanFromBeforeAnUndrainQuarantinesNothing(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.chips[0].Fault = &Fault{Reason: ReasonUnhealthy, Event: "80818C00", Action: ActionQuarantine}
+	}, func(s *site) {
+		s.after(time.Minute, "qfff")
+		began := time.Now()
+		slow, _ := s.Scan(t.Context())
+		s.set(func() { s.chips[0].Fault = nil })
+		time.Sleep(time.Millisecond)
+		if _, err := s.k.Drain("t0", false); err != nil {
+			s.t.Fatal(err)
+		}
+		s.k.took(s.Name(), began, slow, nil)
+		s.after(time.Hour, "ffff")
+	})
+}
+
 func TestResetOfANeighborKeepsAQuarantineByCode(t *testing.T) {
 	var resets atomic.Int32
 	onSite(t, countResets(&resets, 1), func(s *site) {

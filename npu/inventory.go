@@ -116,6 +116,9 @@ func (k *Keeper) update(driver string, began time.Time, d Device, vacant bool) {
 		return // a later scan was faster
 	}
 	d.Fault = k.cfg.Health.Codes.applyToLasting(d.Fault)
+	if k.overruled(c, d.Fault, began) {
+		return
+	}
 	if fresh := c.driver == ""; fresh || c.device.Fault != nil && d.Fault == nil {
 		c.since, c.tries = time.Now(), 0
 	}
@@ -297,7 +300,7 @@ func (k *Keeper) setDrained(id DeviceID, drained bool) (bool, error) {
 	}
 	if !drained {
 		c.acquit()
-		c.access.alarm = nil
+		c.access.alarm, c.undrained = nil, time.Now()
 	}
 	c.since, c.tries = time.Now(), 0
 	k.settle(c)

@@ -139,7 +139,9 @@ func (k *Keeper) probeChip(ctx context.Context, c *chip) *Fault {
 	if fault == nil && readings != nil && readings.MemoryUsed == nil {
 		fault = c.access.alarm
 	}
-	k.quarantineByCode(c, fault)
+	if !k.overruled(c, fault, began) {
+		k.quarantineByCode(c, fault)
+	}
 	if fault != nil || readings == nil {
 		c.use.busy = nil
 		return fault
