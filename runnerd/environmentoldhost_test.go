@@ -2,8 +2,10 @@ package runnerd
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"skerry.internal/envmgr"
@@ -13,6 +15,17 @@ import (
 
 // testTools has what deploy/scripts/setup.sh installs.
 const testTools = "/opt/skerry-tools"
+
+// compilerOutsideUsr returns the directory that an admin must add to sandbox.read_only, if the host's gcc is
+// a link or a script that leads out of /usr.
+var compilerOutsideUsr = sync.OnceValue(func() []string {
+	libgcc, err := exec.Command("gcc", "-print-libgcc-file-name").Output()
+	prefix, _, found := strings.Cut(filepath.Clean(string(libgcc)), "/lib/gcc/")
+	if err != nil || !found || strings.HasPrefix(prefix+"/", "/usr/") {
+		return nil
+	}
+	return []string{prefix}
+})
 
 func testTool(t *testing.T, name string) string {
 	t.Helper()

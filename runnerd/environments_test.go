@@ -145,6 +145,7 @@ func openEnvironmentHost(t *testing.T, dir string, x *index, change func(*Config
 	if change != nil {
 		change(&cfg)
 	}
+	cfg.Sandbox.ReadOnly = append(cfg.Sandbox.ReadOnly, compilerOutsideUsr()...)
 	d, err := New(t.Context(), cfg, Deps{Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)), Metrics: prometheus.NewRegistry(), Step: step})
 	if err != nil {
 		t.Fatal(err)
