@@ -34,7 +34,7 @@ func TestAScanFromBeforeAnUndrainQuarantinesNothing(t *testing.T) {
 		began := time.Now()
 		slow, _ := s.Scan(t.Context())
 		s.set(func() { s.chips[0].Fault = nil })
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Millisecond) // virtual time must pass between the two
 		if _, err := s.k.Drain("t0", false); err != nil {
 			s.t.Fatal(err)
 		}

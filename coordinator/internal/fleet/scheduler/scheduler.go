@@ -3,7 +3,7 @@
 //
 // Held commands, instance starts and gangs are its sources. A source sets all of its requests,
 // and is woken when their decisions change. Nothing is in Raft: a new leader gets the requests from
-// the sources and the leases from the runners, and counts recent use from zero.
+// the sources and the leases from the runners, and counts recent use from zero. It waits briefly for them.
 package scheduler
 
 import (
@@ -40,6 +40,8 @@ type Scheduler struct {
 	superPods map[string]string
 	// admitted numbers the requests of Admit.
 	admitted uint64
+	// takingOver is set during awaitRunners.
+	takingOver bool
 }
 
 // Source is one kind of wait.
@@ -84,6 +86,7 @@ func (s *Scheduler) replan() {
 // Run is a leader's task.
 func (s *Scheduler) Run(ctx context.Context) {
 	defer s.reset()
+	s.awaitRunners(ctx)
 	for ctx.Err() == nil {
 		began := time.Now()
 		s.mu.Lock()
@@ -171,6 +174,9 @@ func (s *Scheduler) Withdraw(id string) {
 func (s *Scheduler) Admit(r schedule.Request) (id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.takingOver {
+		return ""
+	}
 	s.admitted++
 	r.ID = "admitted " + strconv.FormatUint(s.admitted, 10)
 	s.plan(&r)
