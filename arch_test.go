@@ -250,7 +250,7 @@ var supervisorParts = map[string][]string{
 	"execdir":     {"wire", "proc", "exitcause"},
 	"execlog":     {"wire", "execdir"},
 	"memwatch":    {"wire", "proc"},
-	"shim":        {"wire", "proc", "memwatch", "execdir", "execlog", "fdwait", "binfmt", "exitcause", "diskquota", "layer", "outage", "ondemand", "sandboxnet", "userns"},
+	"shim":        {"wire", "proc", "memwatch", "execdir", "execlog", "fdwait", "binfmt", "exitcause", "diskquota", "layer", "nshold", "outage", "ondemand", "sandboxnet", "userns"},
 	"sandboxinit": {"wire", "proc", "bindowner", "exitcause", "fdwait", "layer", "lease", "outage", "passwd", "ondemand", "safelink", "sandboxnet", "sudo", "tcpend", "userns"},
 }
 
