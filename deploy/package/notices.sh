@@ -15,15 +15,25 @@ rule=$(printf '=%.0s' {1..80})
 # "save" reads only local files, unlike "report", which looks up each module's web page.
 collect() {
 	GOOS='' GOARCH='' deploy/scripts/pinned-tool.sh deploy/tools/licenses github.com/google/go-licenses/v2 >&2
+	go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' "$@" | sort -u >"$work/modules"
+	local module dir ignored=skerry.internal
+	# The tool does not know MIT-0, which is the MIT licence without its condition.
+	while read -r module dir; do
+		if [ "$(head -n 1 "$dir/LICENSE" 2>/dev/null)" = "MIT No Attribution" ]; then
+			ignored+=,$module
+			install -D -t "$work/mit-0/$module" "$dir/LICENSE"
+		fi
+	done <"$work/modules"
 	# Without GOROOT, a build of the tool with -trimpath takes every package for the standard library.
-	if ! GOROOT=$(go env GOROOT) bin/tools/go-licenses save --save_path "$work/saved" --ignore skerry.internal "$@" 2>"$work/log"; then
+	if ! GOROOT=$(go env GOROOT) bin/tools/go-licenses save --save_path "$work/saved" --ignore "$ignored" "$@" 2>"$work/log"; then
 		tail -n 5 "$work/log" >&2
 		return 1
 	fi
+	[ ! -d "$work/mit-0" ] || cp -r "$work/mit-0/." "$work/saved"
 	# The tool saves one licence of each library. Some have more for the code that they took over, such as LICENSE-3RD-PARTY.md.
-	go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' "$@" | sort -u | while read -r module dir; do
+	while read -r module dir; do
 		find "$dir" -maxdepth 1 -type f -iname '*licen[sc]e*' ! -iregex '.*/licen[sc]e\(.txt\|.md\)?' -exec install -D -t "$work/saved/$module" {} +
-	done
+	done <"$work/modules"
 	echo "Skerry's programs contain Go's standard library and these Go modules, all unchanged."
 	echo "The source of each is available with: go mod download MODULE@VERSION"
 	echo
