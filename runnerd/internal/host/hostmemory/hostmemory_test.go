@@ -142,16 +142,12 @@ func TestI12ARestartLosesNoKill(t *testing.T) {
 		j.count(4) // while no daemon runs
 		time.Sleep(time.Minute)
 		k := j.startDaemon()
-		if small := k.Explain(ended(20, 450)); small.HostMemory || k.UnknownVictim(small) == "" {
-			t.Errorf("want only a suspicion for a command that may have been spared: %+v", small)
-		}
-		killed := ended(40, 2)
+		killed := ended(40, 600)
 		killed.Code = new(137)
-		if got := k.Explain(killed); got.HostMemory || k.UnknownVictim(got) == "" {
-			t.Errorf("want only a suspicion for a small command that was killed at some time: %+v", got)
-		}
-		if !k.Explain(ended(30, 900)).HostMemory {
-			t.Error("a command that had most of the memory is not marked")
+		for _, exit := range []supervisor.Exit{ended(30, 900), killed, ended(20, 2)} {
+			if got := k.Explain(exit); got.HostMemory || k.UnknownVictim(got) == "" {
+				t.Errorf("want only a suspicion, because nothing shows the victim: %+v", got)
+			}
 		}
 
 		j.write("proc/sys/kernel/random/boot_id", "another")

@@ -31,7 +31,7 @@ type kill struct {
 	Lineage []int `json:"lineage,omitempty"`
 	// Spared is the size of the process that the kernel would have killed next.
 	Spared int64 `json:"spared"`
-	// Missed is set if no daemon ran, so that the time of the kill says little.
+	// Missed is set if no daemon ran, so that nothing shows its victim. It gives only suspicions.
 	Missed bool `json:"missed,omitempty"`
 }
 
@@ -192,9 +192,8 @@ func (k *Kills) UnknownVictim(exit supervisor.Exit) string {
 // claim reports whether the kill hit a command. killed says that it ended with SIGKILL.
 func (k *kill) claim(exit supervisor.Exit, killed bool) bool {
 	soon := exit.Ended.Sub(k.Before) < exitTime
-	killed = killed && !k.Missed
 	switch {
-	case !k.during(exit):
+	case k.Missed, !k.during(exit):
 		return false
 	case k.Lineage != nil:
 		return slices.Contains(k.Lineage, exit.InitPID) || killed && soon

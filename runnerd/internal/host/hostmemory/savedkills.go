@@ -44,8 +44,7 @@ func (k *Kills) resume() {
 		return
 	}
 	k.kills = saved.Kills
-	// No sample shows what the kernel spared. Only a process with most of the memory had no larger neighbour.
-	missed := kill{After: saved.Quiet, Before: k.quiet, Spared: k.allocation.Size / 2, Missed: true}
+	missed := kill{After: saved.Quiet, Before: k.quiet, Missed: true}
 	for range min(k.count-saved.Count, keepKills) {
 		k.kills = append(k.kills, missed)
 	}
