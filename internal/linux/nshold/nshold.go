@@ -102,9 +102,7 @@ func (h *holder) follow(s *sandbox) {
 			return
 		}
 		if string(label[:n]) == CutOff {
-			h.mu.Lock()
-			s.replaces = nil
-			h.mu.Unlock()
+			h.cutOff(s)
 		}
 		messages, _ := unix.ParseSocketControlMessage(control[:controlLen]) // without one, there is nothing to hold
 		for i := range messages {
@@ -112,6 +110,13 @@ func (h *holder) follow(s *sandbox) {
 			h.add(s, string(label[:n]), fds)
 		}
 	}
+}
+
+// cutOff makes a probe release nothing. It is then held as a lease is, so such probes cannot pile up.
+func (h *holder) cutOff(s *sandbox) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s.probe, s.replaces = false, nil
 }
 
 func (h *holder) add(s *sandbox, label string, namespaces []int) {

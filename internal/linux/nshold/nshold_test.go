@@ -98,6 +98,7 @@ func TestNamespacesAreHeldUntilALaterProbe(t *testing.T) {
 	}
 	last.end()
 	waittest.For(t, "the lease's release", lease.held)
+	waittest.For(t, "the release of the probe that was cut off", cut.held)
 	if other.held() == nil || refused.held() == nil || last.held() == nil {
 		t.Error("the last probe of a device was released")
 	}
