@@ -165,13 +165,14 @@ func (k *Keeper) readCard(ctx context.Context, c *chip, run withProbe, device De
 		return nil, nil
 	}
 	Sort(run.card)
+	began := time.Now()
 	readings, fault := k.readChip(ctx, c, run, device)
 	if inUse(fault) {
 		return nil, nil
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if fault == nil || broken(fault) {
+	if fault == nil || broken(fault) && !k.overruled(c, fault, began) {
 		c.access.alarm = fault
 	}
 	return readings, fault
