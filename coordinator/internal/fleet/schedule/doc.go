@@ -16,7 +16,8 @@
 // if its own limit ends before the reserved one could begin, or if it leaves enough of them. Nothing
 // holds a chip while it waits for others, and nothing is preempted. Where a runner limits families, an
 // overdue request also keeps its part of that limit from its family's later ones.
-// If one of a gang's reserved runners disconnects, it may be restarting, so the others stay reserved for a minute.
+// If one of a gang's reserved runners disconnects, it may be restarting, so the others stay reserved for a
+// minute, even if the gang is cancelled meanwhile.
 //
 // Only the first 512 requests that do not fit can reserve runners, which limits the cost of a plan.
 //

@@ -35,5 +35,5 @@ func (s *Scheduler) Orders(runner string) bool {
 		return false
 	}
 	shared := s.Visits() && s.links.Count() > 1
-	return shared || len(s.settings().ProjectWeights) > 0 || s.Reserved(runner)
+	return shared || len(s.settings().ProjectWeights) > 0 || s.Reserved(runner) || s.isTakingOver()
 }

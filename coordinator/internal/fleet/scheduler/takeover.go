@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxTakeover limits how long a dead runner delays a new leader's grants.
-	maxTakeover  = 5 * time.Second
+	// maxTakeover limits how long a dead runner delays a new leader's grants. A runner may pause for 5 s between dials.
+	maxTakeover  = 8 * time.Second
 	takeoverPoll = 50 * time.Millisecond
 	// refileTime lets the sources file the requests that need the last runner.
 	refileTime = 500 * time.Millisecond
@@ -33,7 +33,7 @@ func (s *Scheduler) awaitRunners(ctx context.Context) {
 			return
 		}
 	}
-	pause.For(limited, refileTime)
+	pause.For(ctx, refileTime)
 }
 
 func (s *Scheduler) expectsRunner() bool {
@@ -41,6 +41,12 @@ func (s *Scheduler) expectsRunner() bool {
 		mayHaveChips := r.Chips == nil || r.GetChips() > 0
 		return mayHaveChips && r.GetState() == skerryv1.RunnerUp && s.links.Get(r.GetName()) == nil
 	})
+}
+
+func (s *Scheduler) isTakingOver() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.takingOver
 }
 
 func (s *Scheduler) setTakingOver(on bool) {
