@@ -10,5 +10,5 @@
 // A script may survive its child and exit with 0. So while memory is short, the daemon samples the
 // job's processes. When the count grows, the victim is the process that has vanished and that the
 // kernel would have chosen first. If no sample shows the victim, all work of that moment gets a suspicion, and keeps its result.
-// The count and the kills are saved, so a restart of the daemon loses neither. A kill while no daemon runs has an unknown victim.
+// The count and the kills are saved, so a restart of the daemon loses neither.
 package hostmemory

@@ -150,6 +150,17 @@ func TestI12ARestartLosesNoKill(t *testing.T) {
 			}
 		}
 
+		began = time.Now()
+		j.count(5) // during a quick restart
+		time.Sleep(time.Second)
+		k = j.startDaemon()
+		if !k.Explain(ended(50, 900)).HostMemory {
+			t.Error("a new command that had most of the memory is not marked")
+		}
+		if got := k.Explain(ended(60, 400)); got.HostMemory || k.UnknownVictim(got) == "" {
+			t.Errorf("its neighbour must keep a suspicion: %+v", got)
+		}
+
 		j.write("proc/sys/kernel/random/boot_id", "another")
 		if k := j.startDaemon(); len(k.kills) > 0 {
 			t.Errorf("kills of an earlier boot: %+v", k.kills)

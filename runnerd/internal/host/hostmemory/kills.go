@@ -31,7 +31,7 @@ type kill struct {
 	Lineage []int `json:"lineage,omitempty"`
 	// Spared is the size of the process that the kernel would have killed next.
 	Spared int64 `json:"spared"`
-	// Missed is set if no daemon ran, so that nothing shows its victim. It gives only suspicions.
+	// Missed is set if no daemon ran, so that no sample shows the victim. All work of that time keeps a suspicion.
 	Missed bool `json:"missed,omitempty"`
 }
 
@@ -193,8 +193,10 @@ func (k *Kills) UnknownVictim(exit supervisor.Exit) string {
 func (k *kill) claim(exit supervisor.Exit, killed bool) bool {
 	soon := exit.Ended.Sub(k.Before) < exitTime
 	switch {
-	case k.Missed, !k.during(exit):
+	case !k.during(exit):
 		return false
+	case k.Missed:
+		return k.claimMissed(exit)
 	case k.Lineage != nil:
 		return slices.Contains(k.Lineage, exit.InitPID) || killed && soon
 	case soon && killed, soon && exit.Usage.MaxRSSBytes > k.Spared+k.Spared/4+4*leastVictim: // it grew between two samples
@@ -211,7 +213,8 @@ func (k *kill) during(exit supervisor.Exit) bool {
 // mayHaveHit holds for all work during a kill whose victim is unknown.
 // Work that still runs has no Kind, and waits for the victim's command to end.
 func (k *kill) mayHaveHit(exit supervisor.Exit) bool {
-	return k.Lineage == nil && k.during(exit) && (exit.Kind != "" || exit.Ended.Sub(k.Before) >= exitTime)
+	unknown := k.Lineage == nil || k.Missed
+	return unknown && k.during(exit) && (exit.Kind != "" || exit.Ended.Sub(k.Before) >= exitTime)
 }
 
 func marked(exit supervisor.Exit, killed bool) supervisor.Exit {

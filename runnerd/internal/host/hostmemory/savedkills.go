@@ -3,12 +3,18 @@ package hostmemory
 import (
 	"encoding/json"
 	"os"
+	"slices"
 	"time"
 
 	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/sandbox/supervisor"
 )
 
-const savedVersion = 1
+const (
+	savedVersion = 1
+	// shortOutage is the time within which a peak of memory and a missed kill count as one event.
+	shortOutage = 30 * time.Second
+)
 
 // savedKills is the file from which the next daemon learns the kills, because sandboxes outlive a daemon.
 type savedKills struct {
@@ -44,8 +50,17 @@ func (k *Kills) resume() {
 		return
 	}
 	k.kills = saved.Kills
-	missed := kill{After: saved.Quiet, Before: k.quiet, Missed: true}
+	missed := kill{After: saved.Quiet, Before: k.quiet, Spared: k.allocation.Size / 2, Missed: true}
 	for range min(k.count-saved.Count, keepKills) {
 		k.kills = append(k.kills, missed)
 	}
+}
+
+// claimMissed accepts only a command that began just before the outage ended, and took most of the memory.
+// A daemon started it, so the kill came after that. An older command's peak may be from any time.
+func (k *kill) claimMissed(exit supervisor.Exit) bool {
+	if k.Lineage == nil && k.Before.Sub(exit.Started) < shortOutage && exit.Usage.MaxRSSBytes > k.Spared {
+		k.Lineage = []int{exit.InitPID}
+	}
+	return slices.Contains(k.Lineage, exit.InitPID)
 }
