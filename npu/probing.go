@@ -172,7 +172,8 @@ func (k *Keeper) readCard(ctx context.Context, c *chip, run withProbe, device De
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if fault == nil || broken(fault) && !k.overruled(c, fault, began) {
+	alarming := broken(fault) && !k.overruled(c, fault, began)
+	if fault == nil || alarming {
 		c.access.alarm = fault
 	}
 	return readings, fault

@@ -116,7 +116,8 @@ func (h *holder) follow(s *sandbox) {
 func (h *holder) cutOff(s *sandbox) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s.probe, s.replaces = false, nil
+	s.probe = false
+	s.replaces = nil
 }
 
 func (h *holder) add(s *sandbox, label string, namespaces []int) {

@@ -214,7 +214,8 @@ func (k *kill) during(exit supervisor.Exit) bool {
 // Work that still runs has no Kind, and waits for the victim's command to end.
 func (k *kill) mayHaveHit(exit supervisor.Exit) bool {
 	unknown := k.Lineage == nil || k.Missed
-	return unknown && k.during(exit) && (exit.Kind != "" || exit.Ended.Sub(k.Before) >= exitTime)
+	awaitsVictim := exit.Kind == "" && exit.Ended.Sub(k.Before) < exitTime
+	return unknown && k.during(exit) && !awaitsVictim
 }
 
 func marked(exit supervisor.Exit, killed bool) supervisor.Exit {
