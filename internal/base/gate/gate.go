@@ -12,13 +12,26 @@ type Gate struct {
 
 // Do calls f, unless Close has been called. Calls do not wait for each other.
 func (g *Gate) Do(f func()) {
-	if g.enter() {
-		defer g.calls.Done()
+	if g.Enter() {
+		defer g.Leave()
 		f()
 	}
 }
 
-func (g *Gate) enter() bool {
+// Go is Do in a new goroutine. It reports whether it has started f.
+func (g *Gate) Go(f func()) (started bool) {
+	if !g.Enter() {
+		return false
+	}
+	go func() {
+		defer g.Leave()
+		f()
+	}()
+	return true
+}
+
+// Enter begins a call that lasts until Leave. It returns false if Close has been called.
+func (g *Gate) Enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.closed {
@@ -27,7 +40,10 @@ func (g *Gate) enter() bool {
 	return !g.closed
 }
 
-// Close returns when no f runs any more, so an f must not call it. It can be repeated.
+// Leave ends a call for which Enter returned true.
+func (g *Gate) Leave() { g.calls.Done() }
+
+// Close returns when all calls have ended, so a call must not use it. It can be repeated.
 func (g *Gate) Close() {
 	g.mu.Lock()
 	g.closed = true

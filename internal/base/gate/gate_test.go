@@ -33,12 +33,21 @@ func TestGateFollowsTheModel(t *testing.T) {
 					if want {
 						lastEnd = max(lastEnd, now+takes)
 					}
+					background := random.IntN(2) == 0
 					all.Go(func() {
-						ran := false
-						g.Do(func() {
+						ran, ended := false, make(chan struct{})
+						call := func() {
 							ran = true
 							time.Sleep(takes) // on the virtual clock
-						})
+							close(ended)
+						}
+						if background {
+							if started := g.Go(call); started {
+								<-ended
+							}
+						} else {
+							g.Do(call)
+						}
 						if ran != want {
 							t.Errorf("seed %d, step %d: the call ran: %v", seed, step, ran)
 						}
