@@ -16,6 +16,10 @@ import (
 func (s *Service) begin(ctx context.Context, env Environment, rev Revision) (Environment, Revision, error) {
 	s.edit.Lock()
 	defer s.edit.Unlock()
+	if !s.callers.Enter() {
+		return env, rev, errClosed()
+	}
+	defer s.callers.Leave()
 	now := s.cfg.Now()
 	if env.ID == "" {
 		env.ID, env.Created = s.cfg.NewID("env"), now
@@ -43,12 +47,10 @@ func (s *Service) begin(ctx context.Context, env Environment, rev Revision) (Env
 
 // enqueue takes a place in the environment's lane; again, also over the bound,
 // for what was accepted before. start begins the change, or gives the place back.
+// The caller stays in s.callers until it has called start.
 func (s *Service) enqueue(rev Revision, again bool) (start func(bool), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed {
-		return nil, Refuse(NotReady, "", "repeat the call a little later", "the runner is being stopped")
-	}
 	l := s.lanes[rev.Environment]
 	if l == nil {
 		l = &lane{last: make(chan struct{})}

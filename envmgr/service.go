@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"skerry.internal/internal/base/gate"
 	"skerry.internal/internal/linux/hostprobe"
 )
 
@@ -29,6 +30,8 @@ type Service struct {
 	ctx  context.Context //nolint:containedctx // lifetime of the goroutines below
 	stop context.CancelFunc
 	wg   sync.WaitGroup
+	// callers is entered by each call that adds to wg, so that none does while Close waits for wg.
+	callers gate.Gate
 
 	// edit is held while an environment's record is read and written back.
 	edit sync.Mutex
@@ -38,8 +41,7 @@ type Service struct {
 	// bases are the names of shared environments that have a head, sorted.
 	bases atomic.Pointer[[]string]
 
-	mu     sync.Mutex
-	closed bool
+	mu sync.Mutex
 	// builds that have not ended, by revision.
 	builds map[string]*build
 	lanes  map[string]*lane
@@ -73,11 +75,13 @@ func New(cfg Config, records Records, prefixes Prefixes, runner Runner, log *slo
 
 // Close ends every wait. What the steps of changes run goes on.
 func (s *Service) Close() {
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
 	s.stop()
+	s.callers.Close()
 	s.wg.Wait()
+}
+
+func errClosed() error {
+	return Refuse(NotReady, "", "repeat the call a little later", "the runner is being stopped")
 }
 
 // Caller is who asks. Admins see and change the environments of all agents.

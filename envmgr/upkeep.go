@@ -30,6 +30,10 @@ func (s *Service) keepCollecting() {
 // Recover takes up the changes that had not ended, and forgets what a crash left
 // of others.
 func (s *Service) Recover(ctx context.Context) error {
+	if !s.callers.Enter() {
+		return errClosed()
+	}
+	defer s.callers.Leave()
 	open, err := s.records.Building(ctx)
 	if err != nil {
 		return fmt.Errorf("recover environments: %w", err)
