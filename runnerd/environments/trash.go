@@ -7,11 +7,11 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/base/gate"
 )
 
 // trash removes directories in the background: what a package tool unpacks takes
@@ -19,7 +19,8 @@ import (
 type trash struct {
 	dir string
 	log *slog.Logger
-	wg  sync.WaitGroup
+	// tasks starts nothing after close. The next daemon removes what is then left in dir.
+	tasks gate.Gate
 
 	removed atomic.Bool
 	stop    context.CancelFunc
@@ -33,7 +34,7 @@ func newTrash(dir string, log *slog.Logger) *trash {
 		log.Warn("what changes of environments left is not removed", "err", err)
 	}
 	for _, e := range left {
-		t.remove(filepath.Join(dir, e.Name()))
+		t.tasks.Go(func() { t.remove(filepath.Join(dir, e.Name())) })
 	}
 	return t
 }
@@ -59,10 +60,13 @@ func (t *trash) takeAfter(path string, use func(moved string)) error {
 	}
 	moved := filepath.Join(place, "gone")
 	err = os.Rename(path, moved)
-	t.wg.Go(func() {
+	started := t.tasks.Go(func() {
 		use(moved)
 		t.remove(place)
 	})
+	if !started {
+		use(moved)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -73,12 +77,10 @@ func (t *trash) takeAfter(path string, use func(moved string)) error {
 }
 
 func (t *trash) remove(path string) {
-	t.wg.Go(func() {
-		defer t.removed.Store(true)
-		if err := cas.RemoveTree(path); err != nil {
-			t.log.Warn("what a change of an environment left is not removed; the next start tries again", "err", err)
-		}
-	})
+	defer t.removed.Store(true)
+	if err := cas.RemoveTree(path); err != nil {
+		t.log.Warn("what a change of an environment left is not removed; the next start tries again", "err", err)
+	}
 }
 
 // afterwards calls prune in each minute in which something was removed, and in the
@@ -87,7 +89,7 @@ func (t *trash) afterwards(prune func(context.Context) error) {
 	ctx, stop := context.WithCancel(context.Background())
 	t.stop = stop
 	t.removed.Store(true)
-	t.wg.Go(func() {
+	t.tasks.Go(func() {
 		for {
 			select {
 			case <-ctx.Done():
@@ -107,5 +109,5 @@ func (t *trash) afterwards(prune func(context.Context) error) {
 // close waits for what is being removed.
 func (t *trash) close() {
 	t.stop()
-	t.wg.Wait()
+	t.tasks.Close()
 }

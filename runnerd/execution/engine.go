@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/base/gate"
 	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/internal/telemetry/traceparent"
 	"skerry.internal/internal/telemetry/tracing"
@@ -109,6 +110,9 @@ type Engine struct {
 	ctx  context.Context //nolint:containedctx // lifetime of the goroutines below
 	stop context.CancelFunc
 	wg   sync.WaitGroup
+	// callers is entered by each call that adds to wg after the recovery, so that none does while
+	// Close waits for wg. The engine's own goroutines need not enter it.
+	callers gate.Gate
 }
 
 // New makes an engine that has recovered nothing yet.
@@ -156,6 +160,7 @@ func (e *Engine) Stop() {
 // Close is Stop and waits for the engine's goroutines.
 func (e *Engine) Close() {
 	e.Stop()
+	e.callers.Close()
 	e.wg.Wait()
 	e.pool.Close()
 	e.Runtime.Shims.Close()
@@ -190,6 +195,10 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if err != nil {
 		return "", fmt.Errorf("accept execution: %w", err)
 	}
+	if !e.callers.Enter() {
+		return "", live.ShuttingDown()
+	}
+	defer e.callers.Leave()
 	x, err := e.live.Accept(func() *live.Execution { return e.accepted(w, record, l) })
 	if err != nil {
 		return "", err

@@ -24,6 +24,10 @@ func KillWriters(e *Engine, workspace string, cause exitcause.Cause, reason stri
 // LimitGrace kills the cancelled executions that still run after a time, which is at least the
 // default grace.
 func (e *Engine) LimitGrace(limit time.Duration) {
+	if !e.callers.Enter() {
+		return
+	}
+	defer e.callers.Leave()
 	for _, x := range e.live.All() {
 		if _, cancelled := x.Process.StopRequest(); !cancelled {
 			continue
