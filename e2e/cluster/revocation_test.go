@@ -4,11 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -260,8 +258,12 @@ func (b *testbed) deniedCoordinator(name string) {
 		t.Errorf("%s leads, before %s; the denied one is healthy: %v", now, leader, healthy())
 	}
 	b.admin("ClusterService/RemoveMember", map[string]any{"name": name}, nil)
-	if s := b.status(); len(s.Members) != 2 || strings.Contains(fmt.Sprint(s.Members), name+" ") {
-		t.Errorf("after its removal: %+v", s.Members)
+	var members []string
+	for _, m := range b.status().Members {
+		members = append(members, m.Name)
+	}
+	if len(members) != 2 || contains(members, name) {
+		t.Errorf("after the removal of %s: %v", name, members)
 	}
 }
 
