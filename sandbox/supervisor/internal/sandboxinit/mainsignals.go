@@ -46,7 +46,7 @@ func (m *mainSignals) obey(pid int, order byte) {
 	}
 	sig := unix.Signal(order - wire.MsgSignal)
 	fatal := !m.likeDocker && !slices.Contains(survivable, sig)
-	if m.protected && (m.stopping || fatal) && discards(pid, sig) {
+	if m.protected && (m.stopping || fatal) && discards(pid, sig, busyLimit) {
 		if fatal {
 			m.endedBy.CompareAndSwap(0, int32(sig))
 		}
@@ -64,26 +64,35 @@ func (m *mainSignals) status(got syscall.WaitStatus) syscall.WaitStatus {
 	return got
 }
 
+// busyLimit is the longest delay of a signal for a process that keeps running with that signal blocked.
+const busyLimit = 250 * time.Millisecond
+
 // discards reports whether process 1 certainly cannot receive sig.
 //
 // A process that sleeps in sigwait, as tini does, appears not to block the signals that it waits for.
-// Its real mask shows only while it is stopped. A shell blocks all signals for moments, so one
-// reading of a blocked signal is not enough.
-func discards(pid int, sig unix.Signal) bool {
+// Its real mask shows only while it is stopped. A shell blocks signals while it forks, and may wait
+// for a CPU in that state. So only several readings of an idle process show that it keeps sig blocked,
+// and a busy process is read until limit has passed.
+func discards(pid int, sig unix.Signal, limit time.Duration) bool {
 	if sig == unix.SIGKILL || sig == unix.SIGSTOP {
 		return false
 	}
-	const readings = 3
-	for i := range readings {
-		time.Sleep(time.Duration(i) * time.Millisecond)
+	const enoughIdleReadings = 3
+	deadline := time.Now().Add(limit)
+	for idleReadings := 0; ; time.Sleep(time.Millisecond) {
 		if hasSignal(pid, sig, "SigCgt", "SigIgn") {
 			return false
+		}
+		if state := stateOf(pid); state != 'R' && state != 'D' {
+			idleReadings++
 		}
 		if !hasSignal(pid, sig, "SigBlk") && lacksWhileStopped(pid, sig) {
 			return true
 		}
+		if idleReadings == enoughIdleReadings || time.Now().After(deadline) {
+			return false
+		}
 	}
-	return false
 }
 
 // lacksWhileStopped returns false if the process does not stop in time.
