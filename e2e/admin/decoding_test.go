@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bufio"
 	"bytes"
 	"compress/gzip"
 	"crypto/rand"
@@ -180,11 +181,7 @@ func TestI10StalledUploadsDelayOnlyTheirSender(t *testing.T) {
 		defer conn.Close()
 		fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: skerry\r\nAuthorization: Bearer %s\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n{",
 			rpc.FileServiceWriteFileProcedure, ann, jsonType, 16<<20)
-		go func() {
-			text := make([]byte, 4096)
-			n, _ := conn.Read(text)
-			refusals <- string(text[:n])
-		}()
+		go func() { refusals <- responseText(conn) }()
 	}
 	if text := <-refusals; !strings.Contains(text, "large requests in flight") {
 		t.Fatalf("the last request: %s", text)
@@ -194,4 +191,18 @@ func TestI10StalledUploadsDelayOnlyTheirSender(t *testing.T) {
 			t.Errorf("a write of %d bytes: %s", size, text)
 		}
 	}
+}
+
+// responseText returns the body of the next response, or the error that ended its reading.
+func responseText(conn net.Conn) string {
+	res, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		return err.Error()
+	}
+	defer res.Body.Close()
+	body, err := io.ReadAll(res.Body)
+	if err != nil {
+		return fmt.Sprintf("%s: %v", res.Status, err)
+	}
+	return string(body)
 }
