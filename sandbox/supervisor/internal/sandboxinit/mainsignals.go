@@ -46,7 +46,8 @@ func (m *mainSignals) obey(pid int, order byte) {
 	}
 	sig := unix.Signal(order - wire.MsgSignal)
 	fatal := !m.likeDocker && !slices.Contains(survivable, sig)
-	if m.protected && (m.stopping || fatal) && discards(pid, sig, busyLimit) {
+	mustEnd := m.stopping || fatal
+	if m.protected && mustEnd && discards(pid, sig, busyLimit) {
 		if fatal {
 			m.endedBy.CompareAndSwap(0, int32(sig))
 		}
@@ -64,7 +65,7 @@ func (m *mainSignals) status(got syscall.WaitStatus) syscall.WaitStatus {
 	return got
 }
 
-// busyLimit is the longest delay of a signal for a process that keeps running with that signal blocked.
+// busyLimit is how long discards repeats its readings of a process that keeps running with the signal blocked.
 const busyLimit = 250 * time.Millisecond
 
 // discards reports whether process 1 certainly cannot receive sig.
