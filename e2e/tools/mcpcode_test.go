@@ -8,6 +8,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/adapter/kernels"
 	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/internal/testkit/tooltest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -35,6 +36,14 @@ func TestMCPRunCode(t *testing.T) {
 	for range 2 { // the key makes it run once
 		run("import mine; mine.n += 1; print('out'); mine.n", `"idempotency_key":"once",`, "completed", "out\n41\n")
 	}
+	// Another release sends the same program in other bytes. A ZIP reader ignores those before the archive.
+	const counted = "mine.m = getattr(mine, 'm', 0) + 1; f'ran {mine.m}'"
+	released := kernels.Call(&skerryv1.RunOptions{Instance: x.ID, IdempotencyKey: "upgraded"}, "", counted, false)
+	released.Options.Stdin = append([]byte("other bytes"), released.Options.Stdin...)
+	devtest.Succeed(t, d.Streams(token).RunCommand, released)
+	run(counted, `"idempotency_key":"upgraded",`, "completed", "ran 1")
+	run("'other code'", `"idempotency_key":"upgraded",`, "different request")
+	run(counted, `"idempotency_key":"upgraded","timeout_s":7,`, "different request")
 	run("1 / 0", "", "failed", "ZeroDivisionError")
 	run("import time; time.sleep(600)", `"timeout_s":1,`, "timeout")
 	run("len('"+strings.Repeat("é", 15000)+"') + mine.n", "", "\n15041\n")

@@ -64,6 +64,15 @@ func Call(o *skerryv1.RunOptions, language, code string, restart bool) *skerryv1
 	return command(o, args...)
 }
 
+// IsCall reports whether a recorded command does what a request of Call asks for, with the program of any release.
+func IsCall(recorded *skerryv1.Command, req *skerryv1.RunCommandRequest) bool {
+	const launcherArgs = 2 // -c and the launcher
+	argv, o := recorded.GetArgv(), req.GetOptions()
+	sameCode := len(argv) > launcherArgs && slices.Equal(argv[1+launcherArgs:], req.GetArgs()[launcherArgs:])
+	sameTimeout := o.GetTimeoutS() == 0 || o.GetTimeoutS() == recorded.GetTimeoutS() // the record has the default
+	return sameCode && sameTimeout && recorded.GetInstance() == o.GetInstance()
+}
+
 // Start starts the server unless it runs. It has a command of its own, because the cancellation of
 // a command ends the daemons that it started.
 func Start(ctx context.Context, api skerryv1connect.ExecutionServiceClient, instance string) error {

@@ -43,7 +43,11 @@ func runCode(ctx context.Context, c Clients, a struct {
 	call := func(key string) (*skerryv1.Execution, error) {
 		e, err := waiting[*skerryv1.Execution]{given: cmp.Or(a.Wait, new(uint32(longestStepMS))), again: look(ctx, c.Executions), say: runningText, begin: func(ms *uint32) (*skerryv1.Execution, error) {
 			o := &skerryv1.RunOptions{Instance: a.Instance, WaitMs: ms, TimeoutS: a.Timeout, IdempotencyKey: key, FirstUse: a.Key == ""}
-			res, err := invoke(ctx, c.Starter.RunCommand, kernels.Call(o, a.Language, a.Code, a.Restart))
+			req := kernels.Call(o, a.Language, a.Code, a.Restart)
+			res, err := invoke(ctx, c.Starter.RunCommand, req)
+			if problem.Of(err).GetReason() == problem.IdempotencyMismatch {
+				return sameCall(ctx, c.Executions, req, err)
+			}
 			return res.GetExecution(), err
 		}}.run(ctx)
 		if err != nil {
@@ -68,6 +72,31 @@ func runCode(ctx context.Context, c Clients, a struct {
 		r.attachImages(ctx, instanceio.Files{API: instanceio.FilesAPI(c.API.Connection()), Instance: a.Instance}, e.GetStdout().GetText())
 	}
 	return r, err
+}
+
+// sameCall returns the execution that has the idempotency key of req, if it runs the same code. Otherwise it returns refusal.
+// A runner compares whole requests, which include the kernels' program, and the bytes of that program differ between releases.
+func sameCall(ctx context.Context, c Executions, req *skerryv1.RunCommandRequest, refusal error) (*skerryv1.Execution, error) {
+	list := &skerryv1.ListExecutionsRequest{Limit: listedExecutions, AllowPartial: true}
+	for {
+		page, err := invoke(ctx, c.ListExecutions, list)
+		if err != nil {
+			return nil, err
+		}
+		for _, listed := range page.GetExecutions() {
+			if listed.GetIdempotencyKey() != req.GetOptions().GetIdempotencyKey() {
+				continue
+			}
+			res, err := invoke(ctx, c.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: listed.GetId(), WaitMs: req.GetOptions().WaitMs})
+			if err != nil || kernels.IsCall(res.GetExecution().GetCommand(), req) {
+				return res.GetExecution(), err
+			}
+		}
+		if page.GetNextPageToken() == "" {
+			return nil, refusal
+		}
+		list.PageToken = page.GetNextPageToken()
+	}
 }
 
 var imageLine = lazyre.New(`\[image (/tmp/skerry-image-[0-9a-f]{16}\.(?:png|jpeg))\]`)
