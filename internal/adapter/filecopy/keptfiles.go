@@ -133,10 +133,12 @@ func (t *timing) mayDifferAtDest(s *step) bool {
 	return t.overwrites[s.path] || s.from.version().same(s.to.version())
 }
 
-// withoutOwnEdits takes the outputs that no known rule outdates. If only make can compute a prerequisite, they may need a
-// file that the destination has edited. It returns the time of an edited header for each compiled output, and warns of the rest.
+// withoutOwnEdits takes the outputs that no known rule outdates. If only make can compute a prerequisite, or its command line
+// can replace one, they may need a file that the destination has edited.
+// It returns the time of an edited header for each compiled output, and warns of the rest.
 func (t *timing) withoutOwnEdits(outputs map[string]*step, own changedEntries) map[string]time.Time {
-	if !t.project.targets.NeedsUnknown() || len(t.report.Edited) == 0 {
+	mayNeedAnyFile := t.project.targets.NeedsUnknown() || t.project.targets.NeedsVariable()
+	if !mayNeedAnyFile || len(t.report.Edited) == 0 {
 		return nil
 	}
 	var newestOutput, newestHeader time.Time
@@ -150,7 +152,7 @@ func (t *timing) withoutOwnEdits(outputs map[string]*step, own changedEntries) m
 		older := t.source.top.at(at)
 		switch {
 		case older == nil || !older.mode.IsRegular() || t.project.names(at):
-		case makefile.IsHeader(file) && len(compiled) > 0:
+		case makefile.IsHeader(file) && len(compiled) > 0 && t.project.targets.NeedsUnknown():
 			newestHeader = later(newestHeader, modified)
 		case modified.Before(newestOutput):
 			hidden = append(hidden, &step{path: at, from: older})

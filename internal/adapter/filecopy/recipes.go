@@ -4,12 +4,8 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strings"
 	"time"
 )
-
-// documentSuffixes are those of the files that people read, and recipes do not.
-var documentSuffixes = []string{".md", ".rst", ".adoc"}
 
 // followRecipes handles a copied file that can change what a recipe does, although no rule needs it. The destination may have
 // run the old recipe since the last sync. rsync would bring back the source's outdated target, and make would run the new recipe.
@@ -63,15 +59,10 @@ func (t *timing) targetsNewerAtDest() map[string]*step {
 }
 
 // arrivingRecipeParts returns the copied files that a recipe may read, although no known rule needs or builds them.
-// Beside a computed prerequisite, a file that looks like data is taken for that prerequisite.
+// A file's name says nothing about that: a script can read its settings from a .csv file, or its prompt from a .md file.
 func (t *timing) arrivingRecipeParts() (paths []string) {
 	for _, s := range t.changed {
-		if s.from.isDir() || t.project.needs(s.path) || t.project.names(s.path) {
-			continue
-		}
-		isDocument := slices.Contains(documentSuffixes, path.Ext(s.path)) || strings.HasPrefix(path.Base(s.path), "README")
-		mayBeSettings := !isDocument && !t.project.mayNeed(s.path)
-		if mayBeSettings || t.project.targets.MayShapeRecipes(path.Join(t.project.synced, s.path)) {
+		if !s.from.isDir() && !t.project.needs(s.path) && !t.project.names(s.path) {
 			paths = append(paths, s.path)
 		}
 	}

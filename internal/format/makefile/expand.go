@@ -45,6 +45,18 @@ func cutOutsideReferences(text, chars string) (before, after string, found bool)
 	return text, "", false
 }
 
+// usesVariable reports whether a text refers to a variable, as opposed to a function such as $(wildcard *.csv).
+func usesVariable(text string) bool {
+	for _, reference := range strings.Split(text, "$")[1:] {
+		end := strings.IndexAny(reference, " \t:)}")
+		isCall := end > 1 && (reference[end] == ' ' || reference[end] == '\t')
+		if !isCall {
+			return true
+		}
+	}
+	return false
+}
+
 // unknown returns the text that stands for what only make could compute.
 func (p *parser) unknown() string {
 	if p.onlyCertain {

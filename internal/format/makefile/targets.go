@@ -52,13 +52,13 @@ type Targets struct {
 	// uncertain has the targets with a prerequisite that NewerPrerequisites does not see. allUncertain is set if it may lack one.
 	uncertain    pathSet
 	allUncertain bool
-	// words has the parts of the Makefiles that may be base names.
-	words map[string]bool
 	// vague has the directories below which any file may be a target.
 	vague map[string]bool
 	// needsUnknown is set if only make can compute a prerequisite, and needsAbsolute if one has an absolute path.
 	needsUnknown, needsAbsolute bool
-	parsed                      []parsedMakefile
+	// needsVariable is set if a variable names a prerequisite.
+	needsVariable bool
+	parsed        []parsedMakefile
 	// makeDirs has the directories of the Makefiles.
 	makeDirs map[string]bool
 	// opened has the files that were read, including those that a Makefile includes.
@@ -92,7 +92,7 @@ func isOtherBuildFile(name string) bool {
 // Read returns the targets of some build files.
 func Read(tree Tree, buildFiles []string) *Targets {
 	t := &Targets{tree: tree, named: newPathSet(), needed: newPathSet(), inputs: newPathSet(), uncertain: newPathSet(),
-		words: map[string]bool{}, vague: map[string]bool{}, makeDirs: map[string]bool{}, opened: map[string]bool{}}
+		vague: map[string]bool{}, makeDirs: map[string]bool{}, opened: map[string]bool{}}
 	var others []string
 	for _, file := range slices.SortedFunc(slices.Values(buildFiles), topFirst) {
 		dir, name := path.Dir(file), path.Base(file)
@@ -159,6 +159,7 @@ func (t *Targets) addMakefile(file, top string, workDirs []string) {
 	if len(workDirs) > 1 || !t.uncertain.addAll(workDirs, r.parser.uncertainTargets()) {
 		t.allUncertain = true
 	}
+	t.needsVariable = t.needsVariable || slices.ContainsFunc(r.parser.prerequisites, usesVariable)
 	t.parsed = append(t.parsed, parsedMakefile{dir, r.parser})
 	t.needsAbsolute = t.needsAbsolute || slices.Contains(r.prerequisites, absolute)
 }
@@ -179,7 +180,6 @@ func (t *Targets) readText(file string) (string, error) {
 	if t.text > maxText {
 		return "", errTooLarge
 	}
-	t.addWords(string(text))
 	return string(text), err
 }
 
@@ -218,6 +218,9 @@ func (t *Targets) IsEmpty() bool { return len(t.makeDirs)+len(t.vague) == 0 }
 
 // NeedsUnknown reports whether only make can compute one of the prerequisites.
 func (t *Targets) NeedsUnknown() bool { return t.needsUnknown }
+
+// NeedsVariable reports whether a variable names a prerequisite, so that make's command line can put any file in its place.
+func (t *Targets) NeedsVariable() bool { return t.needsVariable }
 
 // MayNeed is Needs with the prerequisites that only make could compute, and those of its built-in rules.
 func (t *Targets) MayNeed(file string) bool {

@@ -204,3 +204,14 @@ func FuzzTargets(f *testing.F) {
 		}
 	})
 }
+
+func TestAVariableOfAPrerequisiteCanBeReplaced(t *testing.T) {
+	for prerequisites, want := range map[string]bool{
+		"a.csv": false, "$(wildcard data/*.csv)": false,
+		"$(DATA)": true, "${DATA}": true, "$D": true, "$(DATA:.csv=.tsv)": true, "$(wildcard $(DIR)/*.csv)": true,
+	} {
+		if got := readMakefile(t, "DATA = a.csv\nout: "+prerequisites+"\n\techo $(DATA)").NeedsVariable(); got != want {
+			t.Errorf("%s: NeedsVariable() = %t", prerequisites, got)
+		}
+	}
+}

@@ -2,15 +2,10 @@ package makefile
 
 import (
 	"iter"
-	"path"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 )
-
-// scriptSuffixes are those of the programs and settings that a recipe's script may load.
-var scriptSuffixes = []string{".py", ".sh", ".bash", ".R", ".r", ".jl", ".pl", ".awk", ".rb", ".js", ".m", ".sql", ".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf"}
 
 // Uncertain returns those of some files that may have a prerequisite which NewerPrerequisites does not see:
 // a computed one, or one behind an intermediate file that make has deleted. Each value says whether the file is known to have a recipe.
@@ -41,20 +36,6 @@ func (m missingTargets) Time(file string) time.Time {
 		return time.Time{}
 	}
 	return time.Now()
-}
-
-// MayShapeRecipes reports whether a file is a build file, a script or settings, or a Makefile has its base name.
-func (t *Targets) MayShapeRecipes(file string) bool {
-	name := path.Base(file)
-	return t.opened[file] || IsBuildFile(name) || slices.Contains(scriptSuffixes, path.Ext(name)) || t.words[name]
-}
-
-// addWords notes the parts of a Makefile's text that may be base names.
-func (t *Targets) addWords(text string) {
-	isSeparator := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`/'"();:=<>|&,@`, r) }
-	for word := range strings.FieldsFuncSeq(text, isSeparator) {
-		t.words[word] = true
-	}
 }
 
 // uncertainTargets returns patterns for the targets that have a prerequisite which only make can compute, or a rule in a conditional.

@@ -41,12 +41,3 @@ func TestOnlyTheTargetsOfAnUnseenPrerequisiteAreUncertain(t *testing.T) {
 		}
 	}
 }
-
-func TestAScriptOfARecipeMayShapeIt(t *testing.T) {
-	targets := readMakefile(t, "TOOL=bin/tool\nout: in\n\t@./sum.sh <in >$@; $(TOOL)")
-	for file, want := range map[string]bool{"Makefile": true, "sum.sh": true, "bin/tool": true, "lib/util.py": true, "config.yaml": true, "README.md": false, "data/a.csv": false} {
-		if got := targets.MayShapeRecipes(file); got != want {
-			t.Errorf("MayShapeRecipes(%s) = %t", file, got)
-		}
-	}
-}
