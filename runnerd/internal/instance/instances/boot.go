@@ -46,7 +46,7 @@ func (r *Run) start(ctx context.Context) error {
 	if !x.Record().Created {
 		prepare = x.create
 	}
-	for _, step := range []func(context.Context) error{prepare, r.awaitCopies, r.enterWorkspace, r.repairImage, r.acquireChips} {
+	for _, step := range []func(context.Context) error{r.findWorkspace, prepare, r.awaitCopies, r.enterWorkspace, r.repairImage, r.acquireChips} {
 		if err := step(ctx); err != nil {
 			return err
 		}

@@ -77,7 +77,7 @@ func (x *Instance) Status() *skerryv1.Instance {
 func (x *Instance) Mounts() *volumes.Mounts { return x.mounts }
 
 // Workspace returns nil unless the instance mounts one.
-func (x *Instance) Workspace() *workspace.Workspace { return x.mounted.workspace }
+func (x *Instance) Workspace() *workspace.Workspace { return x.mounted.workspace.Load() }
 
 // current returns a record together with its run.
 func (x *Instance) current() (*instancestate.Record, *Run) {

@@ -191,7 +191,8 @@ func (m *Manager) add(r *instancestate.Record, w *workspace.Workspace) (*Instanc
 	if box.Root.Dir != "" {
 		box.Root.Dir, box.Root.Shim = m.dir(id, "layer"), m.cfg.Shim
 	}
-	x := &Instance{m: m, id: id, agent: r.Status.Agent, mounted: mountedWorkspace{workspace: w}, busy: make(chan struct{}, 1), changed: make(chan struct{})}
+	x := &Instance{m: m, id: id, agent: r.Status.Agent, busy: make(chan struct{}, 1), changed: make(chan struct{})}
+	x.mounted.workspace.Store(w)
 	x.mounts = m.volumes.Attach(id, m.volumeOwner(r), r.Volumes, r.Named, box.Scratch)
 	m.live.store(x, r)
 	if r.Live() {

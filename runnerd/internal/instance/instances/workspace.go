@@ -14,14 +14,28 @@ import (
 	"skerry.internal/runnerd/workspace"
 )
 
+// findWorkspace binds the instance to its workspace's current epoch. A workspace that has left the
+// runner and returned while the instance was stopped has the same id and directory, but a later epoch.
+func (r *Run) findWorkspace(context.Context) error {
+	x, record := r.Instance, r.Instance.Record()
+	if record.Status.Workspace == "" {
+		return nil
+	}
+	w := x.m.cfg.Workspaces.Open(record.Status.Workspace)
+	present := w != nil && w.Agent == x.agent && !w.Fenced()
+	if !present {
+		return &live.RefusedError{Detail: "its workspace has left the runner; take a snapshot, and start an instance from that"}
+	}
+	x.mounted.workspace.Store(w)
+	x.Note(instancestate.WorkspaceFound{Epoch: w.Epoch()})
+	return nil
+}
+
 // enterWorkspace makes the instance a concurrent writer until it stops.
 func (r *Run) enterWorkspace(ctx context.Context) (err error) {
 	x, w := r.Instance, r.Instance.Workspace()
-	if w == nil && x.Record().Status.Workspace == "" {
+	if w == nil {
 		return nil
-	}
-	if w == nil || w.Fenced() {
-		return &live.RefusedError{Detail: "its workspace has left the runner; take a snapshot, and start an instance from that"}
 	}
 	if _, err = x.m.cfg.Workspaces.Get(ctx, w.ID, x.agent, x.Record().Epoch); err != nil { // restores a dropped directory
 		return err
@@ -92,24 +106,25 @@ func (m *Manager) BeforeCommit(ctx context.Context, id string) error {
 
 // mountedWorkspace returns the files that an instance made in its workspace to the workspace's user.
 type mountedWorkspace struct {
-	workspace *workspace.Workspace // or nil
+	workspace atomic.Pointer[workspace.Workspace] // or nil
 	// reownFailed makes the next commit visit the whole workspace.
 	reownFailed atomic.Bool
 }
 
 // changesOwners reports whether the instance can give files of a workspace to other users.
 func (o *mountedWorkspace) changesOwners(r *instancestate.Record) bool {
-	if o.workspace == nil || r.Status.RootMode == "none" {
+	w := o.workspace.Load()
+	if w == nil || r.Status.RootMode == "none" {
 		return false
 	}
-	uid, _ := o.workspace.Owner()
+	uid, _ := w.Owner()
 	return uid >= 0 || r.Root().IDs.Ranged()
 }
 
 // reown gives the workspace's owner the files that the instance's users made there, so that
 // other commands and the daemon can change them.
 func (o *mountedWorkspace) reown(ctx context.Context, r *instancestate.Record, dirs instancefs.Changes) error {
-	w := o.workspace
+	w := o.workspace.Load()
 	if len(dirs) == 0 || !o.changesOwners(r) {
 		return nil
 	}

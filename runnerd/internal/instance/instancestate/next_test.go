@@ -58,6 +58,7 @@ var transitions = []struct {
 	{Restart{}, "no no no no no no starting,boot no no"},
 	{Grant{Token: "tk"}, "save save save save save save save save save"},
 	{Waiting{}, ". . . . . . . . ."},
+	{WorkspaceFound{}, ". . . . . . . . ."},
 	{Planned{Instance: &live.Instance{Sandbox: &live.InstanceSandbox{}}}, ". . . . . . . . ."},
 	{LayerCreated{}, ". . . . . . . . ."},
 	{Reopened{}, ". . . . . . . . ."},

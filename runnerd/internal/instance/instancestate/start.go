@@ -83,6 +83,16 @@ func (e Waiting) apply(t *transition) error {
 	return nil
 }
 
+// WorkspaceFound has the epoch of the workspace that a start mounts. Spawning saves it.
+type WorkspaceFound struct{ Epoch uint64 }
+
+func (e WorkspaceFound) apply(t *transition) error {
+	if t.Is(skerryv1.InstanceStarting) {
+		t.Epoch = e.Epoch
+	}
+	return nil
+}
+
 // Launching follows the waits for the image, the client's files, the workspace and the chips. The timeout starts with it.
 type Launching struct {
 	// Execution is an unused id, for the main process.
