@@ -68,9 +68,10 @@ func onDevices[Req, Res any](ctx context.Context, c *Router, runner string, msg 
 	}, Reads)
 }
 
-// ListDevices implements NPUServiceHandler.
+// ListDevices implements NPUServiceHandler. During a visit, the caller's leases are on the visited runner.
 func (s *NPUService) ListDevices(ctx context.Context, req *connect.Request[skerryv1.ListDevicesRequest]) (*connect.Response[skerryv1.ListDevicesResponse], error) {
-	res, err := onDevices(ctx, s.Router, req.Msg.GetRunner(), req.Msg, rpc.NPUServiceClient.ListDevices)
+	runner := cmp.Or(req.Msg.GetRunner(), visitedRunner(s.Store.Read(), auth.Caller(ctx)))
+	res, err := onDevices(ctx, s.Router, runner, req.Msg, rpc.NPUServiceClient.ListDevices)
 	if err != nil || res.Msg.GetRunner() != "" {
 		return res, err
 	}

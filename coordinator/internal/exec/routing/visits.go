@@ -208,3 +208,12 @@ func (c *Router) AtHome(to Target) (Target, error) {
 func homeName(view state.Reader, agent, runner string) string {
 	return cmp.Or(view.WorkspaceOf(agent, runner).GetVisitHome(), runner)
 }
+
+// visitedRunner returns the runner that the caller's usual workspace is visiting, or "".
+func visitedRunner(view state.Reader, id auth.Identity) string {
+	ws := view.WorkspaceNamed(id.Subject, usualRunner(view, id))
+	if ws.GetVisitHome() == "" || !id.Allows(ws.GetRunner()) {
+		return ""
+	}
+	return ws.GetRunner()
+}
