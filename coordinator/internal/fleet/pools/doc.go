@@ -58,6 +58,9 @@
 //
 // Failures of visits. Without a leader, running commands continue and held ones wait. While the home
 // is down, a visiting workspace can be read and written, but starts no command. Commits are copied
-// home as they occur, so the workspace survives the removal of the visited runner. A drain waits for
-// the commands that a runner holds, and for its visitors, which leave when they are idle.
+// home as they occur, so the workspace survives the removal of the visited runner.
+//
+// Drains. A drain waits for its runner's visitors, which leave when they are idle, and for the held commands
+// that have not started, because they need the home to start. Its deadline cancels only the held commands that
+// no other runner could run. A migration makes the visited runner the home, so that no command is interrupted.
 package pools

@@ -18,10 +18,11 @@ import (
 
 // Executions serves calls on held executions. It implements routing.HeldExecutions.
 type Executions struct {
-	store statestore.Store
-	links links.Directory
-	queue *queue
-	fleet *fleet
+	store   statestore.Store
+	links   links.Directory
+	queue   *queue
+	fleet   *fleet
+	visitor *visitor
 }
 
 // Has implements routing.HeldExecutions.
@@ -103,27 +104,6 @@ func (r *Executions) cancel(ctx context.Context, runner string, match func(*entr
 		}
 	}
 	return cancelled, nil
-}
-
-// Draining counts what a permanent runner's drain waits for besides its own executions: those that it
-// holds, and the workspaces that visit it. With a reason, it first cancels the held ones that wait.
-func (r *Executions) Draining(ctx context.Context, runner, reason string) (left, cancelled uint32, err error) {
-	if !r.queue.holds(runner) {
-		return 0, 0, nil
-	}
-	held := func(e *entry) bool { return e.storage == runner }
-	if cancelled, err = r.cancel(ctx, runner, func(e *entry) bool { return reason != "" && held(e) }, ending.Drain, reason); err != nil {
-		return 0, cancelled, err
-	}
-	for _, ws := range r.store.Read().Visitors() {
-		left += count(ws.GetRunner() == runner && r.links.Get(ws.GetVisitHome()) != nil)
-	}
-	r.queue.mu.Lock()
-	defer r.queue.mu.Unlock()
-	for _, e := range r.queue.entries {
-		left += count(held(e))
-	}
-	return left, cancelled, nil
 }
 
 // Describe implements routing.HeldExecutions.

@@ -88,11 +88,11 @@ func New(cfg Config) *Manager {
 		handover: cfg.Handover, borrowers: cfg.Borrowers,
 		queue: m.queue, fleet: m.fleet, jobs: m.jobs, mover: m.mover}
 	m.Submitter = &Submitter{store: m.store, queue: m.queue, fleet: m.fleet}
-	m.Executions = &Executions{store: m.store, links: m.links, queue: m.queue, fleet: m.fleet}
 	m.shares = cfg.Scheduler
 	finder := &finder{store: m.store, links: m.links, placer: cfg.Placer, workspaces: cfg.Mover, scheduler: cfg.Scheduler}
 	m.visitor = &visitor{store: m.store, links: m.links, workspaces: cfg.Mover, queue: m.queue, jobs: m.jobs, dispatcher: m.dispatcher,
 		finder: finder, chips: cfg.Scheduler.Source(m.mu.wake)}
+	m.Executions = &Executions{store: m.store, links: m.links, queue: m.queue, fleet: m.fleet, visitor: m.visitor}
 	m.copies = &copies{store: m.store, links: m.links, jobs: m.jobs, collectUsage: cfg.CollectUsage}
 	m.Visits = &Visits{store: m.store, links: m.links, queue: m.queue, submitter: m.Submitter, finder: finder, visitor: m.visitor, scheduler: cfg.Scheduler}
 	m.reset()

@@ -200,7 +200,8 @@ func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e 
 		r.Chips = 0 // the home says what it lacks
 	}
 	eligible := slices.Clone(c.visits)
-	if c.home || c.none() {
+	homeStarts := c.home && !closedByDrain(view.Runner(home), v.store.Now())
+	if homeStarts || c.none() {
 		eligible = slices.Insert(eligible, 0, home)
 	}
 	anchor := v.anchor(ws, s)

@@ -95,6 +95,6 @@ func (d *Drainer) endWork(ctx context.Context, l *links.Link) (idle bool, _ erro
 	if err != nil {
 		return false, err
 	}
-	executions, _, err := d.countLive(ctx, l.Name, true)
-	return instances == 0 && executions == 0, err
+	work, err := d.countLive(ctx, l.Name, true)
+	return instances == 0 && work.live == 0, err
 }

@@ -125,8 +125,9 @@ type Drainer struct {
 	Migrator migrator
 	// Borrowers names the runners that still read images from a lender, or returns "".
 	Borrowers func(lender string) string
-	// Held counts a runner's executions in the leader's queue, and its visitors. With a reason, it cancels those that wait.
-	Held   func(ctx context.Context, runner, reason string) (left, cancelled uint32, err error)
+	// Held counts a runner's visitors and its executions in the leader's queue. The drain waits for left, and not for
+	// elsewhere. With a reason, it cancels the executions that no other runner could run.
+	Held   func(ctx context.Context, runner, reason string) (left, elsewhere, cancelled uint32, err error)
 	Logger *slog.Logger
 
 	// checked has the link over which each drained runner was last checked for work that its drain missed.
@@ -181,13 +182,13 @@ func (d *Drainer) advanceDrain(ctx context.Context, r *raftlogv1.Runner, now tim
 	}
 	instances, done := d.awaitInstances(ctx, r, drain, now)
 	if !done {
-		_, _, _ = d.countLive(ctx, r.GetName(), false) // for ListRunners
+		_, _ = d.countLive(ctx, r.GetName(), false) // for ListRunners
 		return
 	}
 	cancel := past && !drain.GetLeaveRunning()
-	left, cancelled, err := d.countLive(ctx, r.GetName(), cancel)
-	asked := drain.GetCancelled() > 0
-	drain.Cancelled += cancelled
+	work, err := d.countLive(ctx, r.GetName(), cancel)
+	left, asked := work.live, drain.GetCancelled() > 0
+	drain.Cancelled += work.cancelled
 	switch {
 	case err == nil && left == 0:
 		drain.Detail = "no executions remain"
@@ -210,6 +211,9 @@ func (d *Drainer) advanceDrain(ctx context.Context, r *raftlogv1.Runner, now tim
 	default:
 		return
 	}
+	if work.elsewhere > 0 {
+		drain.Detail += fmt.Sprintf("; %d commands of its agents run on other runners or wait for them, and those that wait start only while it is up", work.elsewhere)
+	}
 	if !d.awaitBorrowers(ctx, r, drain, past) {
 		return
 	}
@@ -227,13 +231,22 @@ func (d *Drainer) commitDrain(ctx context.Context, r *raftlogv1.Runner, schedule
 	d.Logger.InfoContext(ctx, "drain", "runner", r.GetName(), "schedule", schedule, "cancelled", drain.GetCancelled(), "left", drain.GetLeft(), "detail", drain.GetDetail())
 }
 
+// drainWork counts the executions of a draining runner.
+type drainWork struct {
+	// live are those that the drain waits for.
+	live uint32
+	// elsewhere are those that the runner holds, and that other runners run or will run.
+	elsewhere uint32
+	cancelled uint32
+}
+
 // countLive asks a runner how many executions have not ended, and counts with
 // them those calls that may still start one. With cancel it ends them all first,
 // and tells how many it told so that had not been told before.
-func (d *Drainer) countLive(ctx context.Context, name string, cancel bool) (live, cancelled uint32, err error) {
+func (d *Drainer) countLive(ctx context.Context, name string, cancel bool) (drainWork, error) {
 	l := d.Links.Get(name)
 	if l == nil {
-		return 0, 0, rpcerr.Unreachable(name)
+		return drainWork{}, rpcerr.Unreachable(name)
 	}
 	// First: a call counted here is either over when the runner is asked, and its
 	// execution counted there, or it is refused.
@@ -245,15 +258,15 @@ func (d *Drainer) countLive(ctx context.Context, name string, cancel bool) (live
 		req.Reason = "the runner is drained"
 	}
 	// Before the runner is asked, because a held execution can become its own.
-	held, cancelled, err := d.Held(ctx, name, req.GetReason())
+	held, elsewhere, cancelled, err := d.Held(ctx, name, req.GetReason())
 	if err != nil {
-		return 0, 0, err
+		return drainWork{}, err
 	}
 	res, err := l.Control.CountLive(ctx, connect.NewRequest(req))
 	if err != nil {
-		return 0, 0, err
+		return drainWork{}, err
 	}
-	live = cmp.Or(res.Msg.GetLive(), held, uint32(starting))
+	live := cmp.Or(res.Msg.GetLive(), held, uint32(starting))
 	l.Live.Store(live)
-	return live, cancelled + res.Msg.GetCancelled(), nil
+	return drainWork{live: live, elsewhere: elsewhere, cancelled: cancelled + res.Msg.GetCancelled()}, nil
 }

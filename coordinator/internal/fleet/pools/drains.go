@@ -1,0 +1,62 @@
+package pools
+
+import (
+	"context"
+	"time"
+
+	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/ending"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+)
+
+// Draining counts what a permanent runner's drain waits for besides its own executions: the held ones
+// that have not started, and the workspaces that visit it. elsewhere counts the held executions that
+// the drain does not wait for. A reason says that the deadline has passed. Draining then cancels the
+// held executions that only this runner could run, and no longer waits for the others.
+func (r *Executions) Draining(ctx context.Context, runner, reason string) (left, elsewhere, cancelled uint32, err error) {
+	if !r.queue.holds(runner) {
+		return 0, 0, 0, nil
+	}
+	past := reason != ""
+	stranded := func(e *entry) bool { return past && e.storage == runner && r.visitor.needsHolder(e) }
+	if cancelled, err = r.cancel(ctx, runner, stranded, ending.Drain, reason); err != nil {
+		return 0, 0, cancelled, err
+	}
+	for _, ws := range r.store.Read().Visitors() {
+		left += count(ws.GetRunner() == runner && r.links.Get(ws.GetVisitHome()) != nil)
+	}
+	r.queue.mu.Lock()
+	defer r.queue.mu.Unlock()
+	for _, e := range r.queue.entries {
+		if e.storage != runner {
+			continue
+		}
+		runs := e.phase == sent
+		mayStartHere := e.phase == changing || !past
+		if mayStartHere && !runs {
+			left++
+		} else {
+			elsewhere++
+		}
+	}
+	return left, elsewhere, cancelled, nil
+}
+
+// needsHolder reports whether only the runner that holds a command could run it. It needs mu.
+func (v *visitor) needsHolder(e *entry) bool {
+	ws := v.store.Read().Workspace(e.GetWorkspace())
+	if ws == nil || e.GetRunner() == e.storage {
+		return true
+	}
+	if state.HomeOf(ws) != e.storage { // a migration has given the workspace another home
+		return false
+	}
+	c := v.choicesOf(ws, e, 0)
+	return len(c.visits) == 0 && !c.later
+}
+
+// closedByDrain reports whether a runner starts none of the commands that it holds, because the deadline of its drain has passed.
+func closedByDrain(r *raftlogv1.Runner, now time.Time) bool {
+	drain := r.GetDrain()
+	return drain != nil && !drain.GetLeaveRunning() && !now.Before(drain.GetDeadline().AsTime())
+}
