@@ -25,6 +25,9 @@ func (p processor) reassignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.Reass
 	if w == nil {
 		return refuse(problem.NotFound, "workspace", "no workspace %q", op.GetWorkspace())
 	}
+	if op.GetSettle() {
+		return p.settle(w, op)
+	}
 	if refusal := p.mayMove(w, op); refusal != nil {
 		return refusal
 	}

@@ -60,6 +60,8 @@ const (
 	downRunnerVersion = 13
 	// rerunStartVersion stores the start of a plain rerun, and its refusal.
 	rerunStartVersion = 13
+	// settleVersion lets the runner that a workspace visits become its home.
+	settleVersion = 13
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -72,6 +74,9 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	}
 	if len(cmd.GetForkAgent().GetRerun().GetStart()) > 0 {
 		return rerunStartVersion
+	}
+	if cmd.GetReassignWorkspace().GetSettle() {
+		return settleVersion
 	}
 	if cmd.GetChangeRecipe().GetWithChain() || len(cmd.GetForkAgent().GetRerun().GetProgress()) > 0 {
 		return chainVersion

@@ -62,6 +62,19 @@ func (p processor) noteVisit(cmd *raftlogv1.Command, w *raftlogv1.Workspace, op 
 	}
 }
 
+// settle ends a visit without a move: the visited runner becomes the home. The epoch stays, so running commands continue.
+func (p processor) settle(w *raftlogv1.Workspace, op *raftlogv1.ReassignWorkspace) *raftlogv1.Answer {
+	visiting := w.GetVisitHome() != "" && w.GetRunner() == op.GetTo() && w.GetEpoch() == op.GetEpoch()
+	intact := w.GetRestore() == nil && !w.GetLost()
+	if !visiting || !intact {
+		return refuse(problem.Fenced, "workspace", "the workspace is not visiting runner %q at epoch %d", op.GetTo(), op.GetEpoch())
+	}
+	w = proto.CloneOf(w)
+	p.leaveHome(w, w.GetRunner())
+	p.put(tableWorkspaces, w)
+	return workspaceAnswer(w)
+}
+
 // leaveHome makes another runner the home of w. The old one keeps an ordinary branch, because it has the idempotency keys.
 func (p processor) leaveHome(w *raftlogv1.Workspace, to string) {
 	if agent := p.Agent(w.GetAgent()); agent.GetDefaultRunner() == HomeOf(w) {

@@ -35,7 +35,7 @@ func checkVisits(t rapid.TB, r Reader) {
 func visitLog(t *testing.T) *log {
 	l := newLog(t)
 	for _, cmd := range []*raftlogv1.Command{
-		{Op: &raftlogv1.Command_RaiseVersion{RaiseVersion: &raftlogv1.RaiseVersion{Version: visitVersion}}},
+		{Op: &raftlogv1.Command_RaiseVersion{RaiseVersion: &raftlogv1.RaiseVersion{Version: settleVersion}}},
 		register("a"), register("b"), register("c"), create("tk", "agent", "ann", ""), assign("ws", "ann", "a"),
 		heads("a", &raftlogv1.Head{WorkspaceId: "ws", Epoch: 1, Seq: 1, Digest: "d", Commit: "c", State: skerryv1.WorkspaceReady}),
 	} {
@@ -57,6 +57,8 @@ func visitStep(r Reader, step string) *raftlogv1.Command {
 	case "visit", "move":
 		return &raftlogv1.Command{Op: &raftlogv1.Command_ReassignWorkspace{ReassignWorkspace: &raftlogv1.ReassignWorkspace{Workspace: w.GetId(), Epoch: w.GetEpoch(),
 			To: runner, BranchId: fmt.Sprint(w.GetId(), w.GetEpoch()), Visit: strings.HasPrefix(verb, "visit"), Handover: w.GetRestore() == nil}}}
+	case "settle":
+		return &raftlogv1.Command{Op: &raftlogv1.Command_ReassignWorkspace{ReassignWorkspace: &raftlogv1.ReassignWorkspace{Workspace: w.GetId(), Epoch: w.GetEpoch(), To: runner, Settle: true}}}
 	case "arrive", "arrive-from-replica":
 		head := &raftlogv1.Head{WorkspaceId: w.GetId(), Epoch: w.GetEpoch(), Seq: w.GetEpoch(), Digest: "d", Commit: fmt.Sprint("c", w.GetEpoch()), State: skerryv1.WorkspaceReady}
 		return &raftlogv1.Command{Op: &raftlogv1.Command_EndRestore{EndRestore: &raftlogv1.EndRestore{Workspace: w.GetId(), Epoch: w.GetEpoch(), Head: head, HandedOver: verb != "arrive-from-replica"}}}
@@ -92,6 +94,9 @@ func TestVisits(t *testing.T) {
 		"an admin moves it":               {onB + "move c, arrive", "", "on c, home c, default c; a1 b2"},
 		"an admin moves it home":          {onB + "move a, arrive", "", "on a, home a, default a; a1* b2"},
 		"an admin moves it after a visit": {onB + "visit a, arrive, move c, arrive", "", "on c, home c, default c; a1* b2* a3"},
+		"settles":                         {onB + "settle b", "", "on b, home b, default b; a1"},
+		"settles before it has arrived":   {"visit b, settle b", problem.Fenced, "on b, home a, default a; a1"},
+		"settles where it was before":     {onB + "visit c, arrive, settle b", problem.Fenced, "on c, home a, default a; a1* b2*"},
 		"its home is in use":              {onB + "remove a", problem.RunnerInUse, "on b, home a, default a; a1*"},
 		"its home is removed":             {onB + "force-remove a", "", "on b, home b, default b; a1"},
 		"its host is removed":             {onB + "force-remove b, visit c", problem.InvalidArgument, "on b, home a, default a; a1*"},

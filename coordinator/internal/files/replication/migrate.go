@@ -132,7 +132,7 @@ func (m *Migrator) Advance(ctx context.Context, r *raftlogv1.Runner, past bool) 
 	for _, ws := range view.Visitors() {
 		if ws.GetVisitHome() == r.GetName() {
 			out.WorkspacesLeft++
-			moves = append(moves, pendingMove{ws.GetId(), func() error { return m.recall(ctx, r, ws, past) }})
+			moves = append(moves, pendingMove{ws.GetId(), func() error { return m.moveHome(ctx, r, ws, past) }})
 		}
 	}
 	for _, ws := range view.Restoring() {
@@ -278,7 +278,41 @@ func (m *Migrator) moveWorkspace(ctx context.Context, from *raftlogv1.Runner, id
 	return err
 }
 
-// recall reports that a drain waits for a visit, which ends by itself when the workspace is idle.
+// moveHome gives a visiting workspace another home than the drained runner, and interrupts nothing.
+// If the visited runner cannot be that home, the workspace must return first.
+func (m *Migrator) moveHome(ctx context.Context, drained *raftlogv1.Runner, ws *raftlogv1.Workspace, past bool) error {
+	ws = m.Mover.Router.AwaitRestore(ctx, ws, handoverWait)
+	err := routing.Usable(ws)
+	if err == nil {
+		err = m.endVisit(ctx, drained, ws, past)
+	}
+	// A workspace that has moved meanwhile is no obstacle. The drain's next round finds it where it is now.
+	if m.Mover.Store.Read().Workspace(ws.GetId()).GetEpoch() != ws.GetEpoch() || ws.GetVisitHome() == "" {
+		return nil
+	}
+	return err
+}
+
+// endVisit lets a workspace settle on the runner that it visits, if the drain allows that destination.
+func (m *Migrator) endVisit(ctx context.Context, drained *raftlogv1.Runner, ws *raftlogv1.Workspace, past bool) error {
+	view, allowed := m.Mover.Store.Read(), m.tokensAllow(drained, ws.GetAgent())
+	settle := &raftlogv1.Command{Op: &raftlogv1.Command_ReassignWorkspace{ReassignWorkspace: &raftlogv1.ReassignWorkspace{
+		Workspace: ws.GetId(), Epoch: ws.GetEpoch(), To: ws.GetRunner(), Settle: true}}}
+	_, unsuitable := m.destination(drained, ws, func(runner string) bool { return runner == ws.GetRunner() && allowed(runner) })
+	if unsuitable == nil && view.ActiveVersion() >= state.CommandVersion(settle) {
+		_, err := m.Mover.Store.Apply(ctx, settle)
+		return err
+	}
+	if past { // this attempt is the last, so an idle workspace must return now
+		if err := m.Visit(ctx, ws, drained.GetName()); problem.Of(err).GetReason() != problem.WorkspaceBusy {
+			return err
+		}
+	}
+	return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "repeat the drain when its commands have ended",
+		"it is in use on a visit to runner %s", ws.GetRunner()).Retry()
+}
+
+// recall reports that a drain of a visited runner waits for a visit, which ends by itself when the workspace is idle.
 // After the deadline, it cancels the workspace's executions and brings it home.
 func (m *Migrator) recall(ctx context.Context, drained *raftlogv1.Runner, ws *raftlogv1.Workspace, past bool) error {
 	l := m.Mover.Links.Get(ws.GetRunner())

@@ -152,6 +152,8 @@ func (m *Migrator) moveInstance(ctx context.Context, from *raftlogv1.Runner, i *
 		return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy,
 			"wait for the agent's workspace; if the environment is a shared one, keep its files with skerry instance snapshot --name, and delete it",
 			"it mounts an environment that has not moved")
+	case ws.GetVisitHome() != "":
+		return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "it moves after that", "it follows workspace %s, which is on a visit", ws.GetId())
 	case ws.GetRunner() == from.GetName() || routing.Usable(ws) != nil:
 		return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "it moves after that", "it follows workspace %s, which has not moved", ws.GetId())
 	}

@@ -41,6 +41,11 @@ func (s *Service) newMigration(ctx context.Context, req *skerryv1.DrainRunnerReq
 		}
 	}
 	n := uint32(len(view.WorkspacesOfRunner(req.GetRunner())))
+	for _, ws := range view.Visitors() {
+		if ws.GetVisitHome() == req.GetRunner() {
+			n++
+		}
+	}
 	return &raftlogv1.Migration{To: to, Workspaces: n, WorkspacesLeft: n}, nil
 }
 

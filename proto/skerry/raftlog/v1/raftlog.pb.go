@@ -3338,7 +3338,9 @@ type ReassignWorkspace struct {
 	// The workspace keeps its home, or returns to it. Since version 10.
 	Visit bool `protobuf:"varint,7,opt,name=visit,proto3" json:"visit,omitempty"`
 	// A copy from a backup, which the runner in to now has. It replaces any other source. Since version 12.
-	Backup        *Replica `protobuf:"bytes,8,opt,name=backup,proto3" json:"backup,omitempty"`
+	Backup *Replica `protobuf:"bytes,8,opt,name=backup,proto3" json:"backup,omitempty"`
+	// The workspace is visiting the runner in to, which becomes its home. Nothing moves. Since version 13.
+	Settle        bool `protobuf:"varint,9,opt,name=settle,proto3" json:"settle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3427,6 +3429,13 @@ func (x *ReassignWorkspace) GetBackup() *Replica {
 		return x.Backup
 	}
 	return nil
+}
+
+func (x *ReassignWorkspace) GetSettle() bool {
+	if x != nil {
+		return x.Settle
+	}
+	return false
 }
 
 type EndRestore struct {
@@ -9931,7 +9940,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"SetReplica\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x124\n" +
-	"\areplica\x18\x02 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\areplica\"\xfb\x01\n" +
+	"\areplica\x18\x02 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\areplica\"\x93\x02\n" +
 	"\x11ReassignWorkspace\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x0e\n" +
@@ -9941,7 +9950,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"acceptLoss\x12\x1a\n" +
 	"\bhandover\x18\x06 \x01(\bR\bhandover\x12\x14\n" +
 	"\x05visit\x18\a \x01(\bR\x05visit\x122\n" +
-	"\x06backup\x18\b \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x06backup\"\xde\x01\n" +
+	"\x06backup\x18\b \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x06backup\x12\x16\n" +
+	"\x06settle\x18\t \x01(\bR\x06settle\"\xde\x01\n" +
 	"\n" +
 	"EndRestore\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
