@@ -44,6 +44,8 @@ func (d *Daemon) openCalls(context.Context) error {
 		if c := cfg.Sandbox.Containerd; calls.Backend == "containerd" && c.Rootfs == "image" {
 			calls.Scheduling.DefaultImage = c.Image
 		}
+		calls.SettingsReport = (&settingsReporter{daemon: d}).report
+		calls.HostOwner = d.hostOwner
 	}
 	if d.deps.Report != nil {
 		calls.Report = d.report

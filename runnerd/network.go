@@ -12,6 +12,7 @@ import (
 	"skerry.internal/internal/format/textfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/exec/launch"
+	"skerry.internal/runnerd/rpc"
 	"skerry.internal/sandbox/egress"
 )
 
@@ -147,6 +148,11 @@ func (p NetworkPolicy) validateHost(field string) error {
 		return &config.FieldError{Field: field + ".interface", Problem: fmt.Sprintf("%.64q is not the name of an interface", p.Interface), Remedy: "use one name that `ip link` prints, such as eth1"}
 	}
 	return p.validateCredentials(field)
+}
+
+// names lists the policies for the runner's calls.
+func (n Network) names() rpc.Networks {
+	return rpc.Networks{Default: n.Default, All: slices.Sorted(maps.Keys(n.Policies)), Public: n.public(), Host: n.host()}
 }
 
 // host returns the names of the policies that give the host's network.

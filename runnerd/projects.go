@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"skerry.internal/config"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/exec/launch"
 )
 
@@ -40,6 +41,15 @@ func (c Config) accounts(ctx context.Context) (launch.Accounts, error) {
 		return nil, &config.FieldError{Field: "projects", Problem: "needs a daemon that runs as root", Remedy: "remove it; commands then have the daemon's user and groups"}
 	}
 	return all, nil
+}
+
+// hostOwner returns the user of an agent's commands on a root daemon.
+func (d *Daemon) hostOwner(ctx context.Context, agent, project string) (*skerryv1.HostOwner, error) {
+	if uid := d.host.Accounts[project].UID; uid != 0 {
+		return &skerryv1.HostOwner{Uid: uint32(uid)}, nil
+	}
+	uid, err := d.files.AgentUID(ctx, agent)
+	return &skerryv1.HostOwner{Uid: uint32(max(uid, 0)), OfAgent: true, Local: true}, err
 }
 
 func (p Project) resolve(ctx context.Context, field string, reserved UIDs) (launch.Account, error) {

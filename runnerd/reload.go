@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"maps"
-	"slices"
 
 	"skerry.internal/config"
 	"skerry.internal/runnerd/internal/exec/launch"
@@ -130,8 +128,8 @@ func (d *Daemon) applySettings(c *rpc.Config) {
 	c.DefaultTimeout, c.MaxTimeout, c.ForwardIdle = s.DefaultTimeout.D(), s.MaxTimeout.D(), s.ForwardIdle.D()
 	c.MaxGrace = s.MaxGrace.D()
 	c.MaxResources, c.Volumes = d.maxResources(), s.volumeList()
-	c.Networks = rpc.Networks{Default: s.Network.Default, All: slices.Sorted(maps.Keys(s.Network.Policies)), Public: s.Network.public(),
-		Host: s.Network.host(), Missing: d.host.Sandboxes.Report().Require(sandbox.NetworkAllowed)}
+	c.Networks = s.Network.names()
+	c.Networks.Missing = d.host.Sandboxes.Report().Require(sandbox.NetworkAllowed)
 	c.Networks = withFallback(c.Networks, d.host.NetworkFallback())
 	if d.host.Sandboxes.Report().Has(sandbox.NetworkDirect) {
 		c.Networks.Direct = s.Network.direct()

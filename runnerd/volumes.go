@@ -22,6 +22,9 @@ type Volume struct {
 	Projects []string `yaml:"projects"`
 	// Text that agents see when they list volumes.
 	Description string `yaml:"description"`
+	// Any text that names the storage behind a shared directory, such as nfs1:/datasets. Runners with the same text declare that they have the
+	// same files, so commands with the volume may visit them. Empty keeps such commands on their workspace's runner.
+	SharedID string `yaml:"shared_id"`
 }
 
 const nameRemedy = "use 1 to 63 of a-z 0-9 . _ -, starting with a letter or digit"

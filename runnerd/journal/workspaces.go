@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/files/homelimits"
 )
 
 // Workspace is the runner's record of one workspace. Its head is in the
@@ -62,7 +63,13 @@ func (j *Journal) RenewWorkspace(ctx context.Context, id string, epoch uint64) e
 
 // DeleteWorkspace forgets a workspace, if there is one.
 func (j *Journal) DeleteWorkspace(ctx context.Context, id string) error {
-	return j.exec(ctx, "DELETE FROM workspaces WHERE id = ?", id)
+	return j.update(ctx, func(tx *sql.Tx) error {
+		if _, err := tx.Exec("DELETE FROM meta WHERE key = ?", homelimits.Key(id)); err != nil {
+			return err
+		}
+		_, err := tx.Exec("DELETE FROM workspaces WHERE id = ?", id)
+		return err
+	})
 }
 
 // Workspaces lists all, by id.

@@ -35,11 +35,22 @@ func (s held) HoldExecution(ctx context.Context, req *connect.Request[skerryv1.H
 	}
 	out := &skerryv1.HoldExecutionResponse{Known: true}
 	if why := req.Header().Get(skerryv1.HeaderOnlyKnown); why == "" {
+		if out.Settings, err = s.resolve(ctx, req.Msg.GetHeld()); err != nil {
+			return nil, err
+		}
 		out.ExecutionId, out.Known, err = s.records.Hold(ctx, record, req.Msg, identity(request))
 	} else if out.ExecutionId, err = s.queries.Known(ctx, record, identity(request)); err == nil && out.ExecutionId == "" {
 		err = problem.Draining(s.name, why)
 	}
 	return answer(out, err)
+}
+
+// resolve replaces the settings of a request that should have this runner's, and returns them.
+func (s held) resolve(ctx context.Context, h *skerryv1.Held) (_ *skerryv1.CommandSettings, err error) {
+	if h.GetSettings() != nil {
+		h.Settings, err = s.submitter.resolveSettings(ctx, h)
+	}
+	return h.GetSettings(), err
 }
 
 // describe fills in a record. It checks what does not depend on the pilot's configuration.

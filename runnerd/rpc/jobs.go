@@ -79,7 +79,8 @@ func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.
 	if m.Priority < -mostPriority || m.Priority > mostPriority {
 		return none, problem.Invalid("priority", "use -10 to 10; 0 is usual", "is %d", m.Priority)
 	}
-	l := execution.Launch{Timeout: min(work.TimeLimit, s.current().MaxTimeout), Job: &execution.Job{Files: maps.Clone(work.Files), Assets: map[string]string{}, Hosts: work.Network.Allow, Grace: work.Grace}}
+	maxTimeout := cmp.Or(homeDefaults(h).GetMaxTimeout().AsDuration(), s.current().MaxTimeout)
+	l := execution.Launch{Timeout: min(work.TimeLimit, maxTimeout), Job: &execution.Job{Files: maps.Clone(work.Files), Assets: map[string]string{}, Hosts: work.Network.Allow, Grace: work.Grace}}
 	if record.Environment, err = s.jobEnvironment(ctx, h, work, m.EnvironmentId, &l); err != nil {
 		return none, err
 	}

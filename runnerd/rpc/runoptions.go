@@ -38,6 +38,9 @@ type submitter struct {
 	instances    *instances.Manager // nil: there are none
 	images       *imagestore.Store  // nil: there is none
 	backend      string
+	// settingsReport and hostOwner are as in Config.
+	settingsReport func(maxAge time.Duration) *skerryv1.SettingsReport
+	hostOwner      func(ctx context.Context, agent, project string) (*skerryv1.HostOwner, error)
 }
 
 // sharedOptions are the options that commands and jobs have in common.
@@ -70,6 +73,9 @@ func (s *submitter) applyOptions(ctx context.Context, sub submission) error {
 	if err == nil {
 		err = s.applyAttachments(ctx, sub)
 	}
+	if err == nil {
+		err = s.applyHomeTerms(ctx, sub)
+	}
 	if p, ok := errors.AsType[*problem.Error](err); ok {
 		for name := range strings.SplitSeq(sub.header.Get(skerryv1.HeaderDefaulted), ",") {
 			if name != "" && strings.EqualFold(p.Field, sub.prefix+strings.ReplaceAll(name, "_", "")) {
@@ -85,10 +91,14 @@ func (s *submitter) applyGrace(sub submission) error {
 	if err != nil {
 		return err
 	}
-	if limit := s.current().MaxGrace; grace > limit {
-		return problem.Limit(sub.prefix+"grace", limit.String(), "use a shorter time, or ask an admin to raise max_grace")
-	}
 	sub.launch.Grace, sub.command.GraceS = grace, uint32(grace/time.Second)
+	return s.checkGrace(sub.prefix, grace)
+}
+
+func (s *submitter) checkGrace(prefix string, grace time.Duration) error {
+	if limit := s.current().MaxGrace; grace > limit {
+		return problem.Limit(prefix+"grace", limit.String(), "use a shorter time, or ask an admin to raise max_grace")
+	}
 	return nil
 }
 

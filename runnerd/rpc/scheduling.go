@@ -24,6 +24,7 @@ type scheduling struct {
 	devices   *devices.Devices
 	workloads *devices.Workloads
 	current   func() settings
+	settings  func(maxAge time.Duration) *skerryv1.SettingsReport
 }
 
 func (s scheduling) report() *skerryv1.SchedulingReport {
@@ -33,6 +34,7 @@ func (s scheduling) report() *skerryv1.SchedulingReport {
 	out, now := proto.CloneOf(s.fixed), s.current()
 	out.Architecture, out.DefaultTimeout = runtime.GOARCH, durationpb.New(now.DefaultTimeout)
 	out.DefaultNetwork, out.Networks, out.PublicNetworks = now.Networks.Default, now.Networks.All, now.Networks.Public
+	out.Settings = s.settings(reportLife)
 	if s.devices == nil {
 		return out
 	}

@@ -123,6 +123,10 @@ type Config struct {
 	// Scheduling has the configured part of the runner's report to the scheduler. With it, the
 	// runner also holds commands that wait in the leader's queue. It may be nil, and else needs Allocation.
 	Scheduling *skerryv1.SchedulingReport
+	// SettingsReport returns the settings that commands can observe, as they were at most maxAge ago. Without it, no settings travel.
+	SettingsReport func(maxAge time.Duration) *skerryv1.SettingsReport
+	// HostOwner returns the user of an agent's commands on a root daemon. SettingsReport needs it.
+	HostOwner func(ctx context.Context, agent, project string) (*skerryv1.HostOwner, error)
 	// Allocation is the time that the runner has. It may be nil, and else needs Journal.
 	Allocation *allocation.Clock
 	Journal    *journal.Journal
@@ -243,7 +247,7 @@ func (s *Services) submitter() *submitter {
 	c := &s.cfg
 	return &submitter{name: c.Name, tier: c.Tier, tierAtLeast: c.TierAtLeast, resolveImage: c.ResolveImage, owner: c.Owner, current: s.current,
 		skillSets: skillsets.In(c.Data), environments: c.Environments, devices: c.Devices, allocation: c.Allocation, engine: s.engine,
-		instances: c.Instances, images: c.Images, backend: c.Backend}
+		instances: c.Instances, images: c.Images, backend: c.Backend, settingsReport: s.settingsReport, hostOwner: c.HostOwner}
 }
 
 func (s *Services) control() control {
@@ -252,7 +256,7 @@ func (s *Services) control() control {
 		engine: s.engine, journal: c.Journal, workspaces: s.workspaces, status: s.status, log: s.log,
 		runner: &skerryv1.Runner{Name: c.Name, State: skerryv1.RunnerUp, Tier: c.Tier, Labels: c.Labels, StorageOnly: c.StorageOnly, Version: c.Version, Slots: uint32(c.Slots)},
 		inventory: inventory{dataDisk{s.store, c.Data}, s.engine, c.Environments, c.Devices, c.Workers, c.ToolServices, c.Damage, c.LaunchProblem, c.OwnDrain, s.current, &s.polled, s.submitter(),
-			scheduling{c.Scheduling, c.Devices, c.Workloads, s.current}}}
+			scheduling{c.Scheduling, c.Devices, c.Workloads, s.current, s.settingsReport}}}
 }
 
 func (s *Services) status(w *workspace.Workspace) *skerryv1.Workspace {
@@ -310,7 +314,11 @@ func routedTo(ctx context.Context, h http.Header, open func(ctx context.Context,
 	if err != nil || epoch == 0 {
 		return nil, problem.New(connect.CodeInvalidArgument, problem.InvalidArgument, "call through a coordinator", "no epoch in the call")
 	}
-	return open(ctx, h.Get(skerryv1.HeaderWorkspace), h.Get(skerryv1.HeaderAgent), epoch)
+	w, err := open(ctx, h.Get(skerryv1.HeaderWorkspace), h.Get(skerryv1.HeaderAgent), epoch)
+	if err != nil {
+		return nil, err
+	}
+	return w, followHomeLimits(ctx, h, w)
 }
 
 // errorMapper turns domain errors into wire errors, and logs those that are

@@ -32,3 +32,13 @@ func (s *Services) current() settings {
 	c := cmp.Or(s.reloaded.Load(), &s.cfg)
 	return settings{c.Networks, c.Volumes, c.MaxResources, c.ForwardIdle, c.DefaultTimeout, c.MaxTimeout, c.MaxGrace}
 }
+
+// reportLife is how long a report of the settings is reused. A reload ends that early.
+const reportLife = time.Second
+
+func (s *Services) settingsReport(maxAge time.Duration) *skerryv1.SettingsReport {
+	if s.cfg.SettingsReport == nil {
+		return nil
+	}
+	return s.cfg.SettingsReport(maxAge)
+}

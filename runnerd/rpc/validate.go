@@ -173,7 +173,8 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	l.WaitForReader = o.GetWaitForReader() && o.GetNodes() == 0 // nobody follows the log of a rank
 	l.Detached = o.GetDetached()
 	cwd, err := workspace.CleanPath("options.cwd", o.GetCwd())
-	network := o.GetNetwork()
+	home := homeDefaults(h)
+	network := cmp.Or(o.GetNetwork(), home.GetDefaultNetwork())
 	if o.GetInstance() != "" { // it has its own paths and network
 		cwd, network, err = o.Cwd, skerryv1.NetworkNone, nil
 	}
@@ -218,6 +219,9 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 		seconds = uint32(min(time.Duration(seconds), s.current().MaxTimeout/time.Second))
 	}
 	l.Timeout, err = s.timeout(seconds)
+	if seconds == 0 && home != nil {
+		l.Timeout = home.GetDefaultTimeout().AsDuration()
+	}
 	command.TimeoutS, command.Network, command.Image = uint32(l.Timeout/time.Second), l.Network, l.Image
 	return l, err
 }

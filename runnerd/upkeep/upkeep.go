@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/cas"
+	"skerry.internal/runnerd/internal/files/homelimits"
 )
 
 // Config is what an operator may choose.
@@ -207,7 +208,7 @@ func (k *Keeper) collect(ctx context.Context, tight bool) bool {
 	if tight {
 		keep, passes = k.cfg.MinSnapshots, 3
 	}
-	options := cas.GCOptions{Keep: func(string) int { return keep }}
+	options := cas.GCOptions{Keep: func(head string) int { return k.snapshotsToKeep(ctx, head, keep) }}
 	release := func() {}
 	if k.erased {
 		passes, options.RewriteBelow, release, k.erased = passesAfterErasure, rewriteAfterErasure, k.release, false
@@ -227,6 +228,19 @@ func (k *Keeper) collect(ctx context.Context, tight bool) bool {
 			"seconds", rep.Duration.Seconds(), "space_short", tight, "snapshots_kept", keep)
 	}
 	return true
+}
+
+// snapshotsToKeep gives a visiting workspace its home runner's number, because it returns there with the history that remains.
+func (k *Keeper) snapshotsToKeep(ctx context.Context, head string, own int) int {
+	const all = 0
+	home, err := homelimits.Read(ctx, k.record, head)
+	switch {
+	case err != nil:
+		return all
+	case home != nil:
+		return int(home.GetKeepSnapshots())
+	}
+	return own
 }
 
 func (k *Keeper) scrubLoop(ctx context.Context) {

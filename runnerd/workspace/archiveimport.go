@@ -165,7 +165,7 @@ func (im *Import) count(p string, h *tar.Header) error {
 }
 
 func (im *Import) store(ctx context.Context, size int64, content io.Reader) (cas.Entry, error) {
-	cfg := im.w.manager.limits()
+	cfg := im.w.limits()
 	if size > cfg.MaxFileBytes {
 		return cas.Entry{}, problem.Limit("data", fmt.Sprintf("%d bytes per file (limits.upload_bytes)", cfg.MaxFileBytes), "split the file")
 	}

@@ -196,7 +196,7 @@ func (m *Manager) load(ctx context.Context, r journal.Workspace) (*Workspace, er
 		w.aside.Store(w.head.Seq > 0)
 	}
 	if err == nil {
-		err = errors.Join(w.makeDirs(ctx), w.meter.setProject())
+		err = errors.Join(w.loadHomeLimits(ctx), w.makeDirs(ctx), w.meter.setProject())
 	}
 	if err != nil {
 		return nil, err

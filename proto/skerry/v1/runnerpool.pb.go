@@ -151,10 +151,20 @@ type Held struct {
 	// The lowest API level that has its options.
 	ApiLevel uint32 `protobuf:"varint,20,opt,name=api_level,json=apiLevel,proto3" json:"api_level,omitempty"`
 	// The only runner that may run it, and why. Both are empty if it may visit.
-	Runner        string `protobuf:"bytes,21,opt,name=runner,proto3" json:"runner,omitempty"`
-	RunnerReason  string `protobuf:"bytes,22,opt,name=runner_reason,json=runnerReason,proto3" json:"runner_reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Runner       string `protobuf:"bytes,21,opt,name=runner,proto3" json:"runner,omitempty"`
+	RunnerReason string `protobuf:"bytes,22,opt,name=runner_reason,json=runnerReason,proto3" json:"runner_reason,omitempty"`
+	// The settings that its home has resolved. Unset if the home can never run it, or is too old.
+	Settings *CommandSettings `protobuf:"bytes,23,opt,name=settings,proto3" json:"settings,omitempty"`
+	// The agent's encoded AgentDefaults and its project when the request was accepted.
+	Defaults []byte `protobuf:"bytes,24,opt,name=defaults,proto3,oneof" json:"defaults,omitempty"`
+	Project  string `protobuf:"bytes,25,opt,name=project,proto3" json:"project,omitempty"`
+	GraceS   uint32 `protobuf:"varint,26,opt,name=grace_s,json=graceS,proto3" json:"grace_s,omitempty"`
+	Shm      uint64 `protobuf:"varint,27,opt,name=shm,proto3" json:"shm,omitempty"`
+	// It requests memory. Otherwise the field memory is its shm.
+	RequestsMemory bool `protobuf:"varint,28,opt,name=requests_memory,json=requestsMemory,proto3" json:"requests_memory,omitempty"`
+	HasImage       bool `protobuf:"varint,29,opt,name=has_image,json=hasImage,proto3" json:"has_image,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Held) Reset() {
@@ -341,6 +351,55 @@ func (x *Held) GetRunnerReason() string {
 	return ""
 }
 
+func (x *Held) GetSettings() *CommandSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *Held) GetDefaults() []byte {
+	if x != nil {
+		return x.Defaults
+	}
+	return nil
+}
+
+func (x *Held) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *Held) GetGraceS() uint32 {
+	if x != nil {
+		return x.GraceS
+	}
+	return 0
+}
+
+func (x *Held) GetShm() uint64 {
+	if x != nil {
+		return x.Shm
+	}
+	return 0
+}
+
+func (x *Held) GetRequestsMemory() bool {
+	if x != nil {
+		return x.RequestsMemory
+	}
+	return false
+}
+
+func (x *Held) GetHasImage() bool {
+	if x != nil {
+		return x.HasImage
+	}
+	return false
+}
+
 type HoldExecutionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Held          *Held                  `protobuf:"bytes,1,opt,name=held,proto3" json:"held,omitempty"`
@@ -397,7 +456,9 @@ type HoldExecutionResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ExecutionId string                 `protobuf:"bytes,1,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
 	// An earlier request with the same key created it.
-	Known         bool `protobuf:"varint,2,opt,name=known,proto3" json:"known,omitempty"`
+	Known bool `protobuf:"varint,2,opt,name=known,proto3" json:"known,omitempty"`
+	// These replace the settings of the request, which the leader took from a report.
+	Settings      *CommandSettings `protobuf:"bytes,3,opt,name=settings,proto3" json:"settings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -444,6 +505,13 @@ func (x *HoldExecutionResponse) GetKnown() bool {
 		return x.Known
 	}
 	return false
+}
+
+func (x *HoldExecutionResponse) GetSettings() *CommandSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
 }
 
 type ListHeldRequest struct {
@@ -1287,12 +1355,12 @@ var File_skerry_v1_runnerpool_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\n" +
-	"\x1askerry/v1/runnerpool.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x13skerry/v1/npu.proto\x1a\x14skerry/v1/pool.proto\"\xb7\x01\n" +
+	"\x1askerry/v1/runnerpool.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x13skerry/v1/npu.proto\x1a\x14skerry/v1/pool.proto\x1a\x1eskerry/v1/runnersettings.proto\"\xb7\x01\n" +
 	"\vHeldRequest\x122\n" +
 	"\x05shell\x18\x01 \x01(\v2\x1a.skerry.v1.RunShellRequestH\x00R\x05shell\x128\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.skerry.v1.RunCommandRequestH\x00R\acommand\x12/\n" +
 	"\x03job\x18\x03 \x01(\v2\x1b.skerry.v1.SubmitJobRequestH\x00R\x03jobB\t\n" +
-	"\arequest\"\xd1\x04\n" +
+	"\arequest\"\xc2\x06\n" +
 	"\x04Held\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
@@ -1319,13 +1387,22 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"workloadId\x12\x1b\n" +
 	"\tapi_level\x18\x14 \x01(\rR\bapiLevel\x12\x16\n" +
 	"\x06runner\x18\x15 \x01(\tR\x06runner\x12#\n" +
-	"\rrunner_reason\x18\x16 \x01(\tR\frunnerReason\"m\n" +
+	"\rrunner_reason\x18\x16 \x01(\tR\frunnerReason\x126\n" +
+	"\bsettings\x18\x17 \x01(\v2\x1a.skerry.v1.CommandSettingsR\bsettings\x12\x1f\n" +
+	"\bdefaults\x18\x18 \x01(\fH\x00R\bdefaults\x88\x01\x01\x12\x18\n" +
+	"\aproject\x18\x19 \x01(\tR\aproject\x12\x17\n" +
+	"\agrace_s\x18\x1a \x01(\rR\x06graceS\x12\x10\n" +
+	"\x03shm\x18\x1b \x01(\x04R\x03shm\x12'\n" +
+	"\x0frequests_memory\x18\x1c \x01(\bR\x0erequestsMemory\x12\x1b\n" +
+	"\thas_image\x18\x1d \x01(\bR\bhasImageB\v\n" +
+	"\t_defaults\"m\n" +
 	"\x14HoldExecutionRequest\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.skerry.v1.HeldR\x04held\x120\n" +
-	"\arequest\x18\x02 \x01(\v2\x16.skerry.v1.HeldRequestR\arequest\"P\n" +
+	"\arequest\x18\x02 \x01(\v2\x16.skerry.v1.HeldRequestR\arequest\"\x88\x01\n" +
 	"\x15HoldExecutionResponse\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12\x14\n" +
-	"\x05known\x18\x02 \x01(\bR\x05known\"'\n" +
+	"\x05known\x18\x02 \x01(\bR\x05known\x126\n" +
+	"\bsettings\x18\x03 \x01(\v2\x1a.skerry.v1.CommandSettingsR\bsettings\"'\n" +
 	"\x0fListHeldRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\tR\x05after\"7\n" +
 	"\x10ListHeldResponse\x12#\n" +
@@ -1423,51 +1500,54 @@ var file_skerry_v1_runnerpool_proto_goTypes = []any{
 	(*RunShellRequest)(nil),         // 21: skerry.v1.RunShellRequest
 	(*RunCommandRequest)(nil),       // 22: skerry.v1.RunCommandRequest
 	(*SubmitJobRequest)(nil),        // 23: skerry.v1.SubmitJobRequest
-	(*Verdict)(nil),                 // 24: skerry.v1.Verdict
-	(*PoolProblem)(nil),             // 25: skerry.v1.PoolProblem
-	(*timestamppb.Timestamp)(nil),   // 26: google.protobuf.Timestamp
-	(*Execution)(nil),               // 27: skerry.v1.Execution
+	(*CommandSettings)(nil),         // 24: skerry.v1.CommandSettings
+	(*Verdict)(nil),                 // 25: skerry.v1.Verdict
+	(*PoolProblem)(nil),             // 26: skerry.v1.PoolProblem
+	(*timestamppb.Timestamp)(nil),   // 27: google.protobuf.Timestamp
+	(*Execution)(nil),               // 28: skerry.v1.Execution
 }
 var file_skerry_v1_runnerpool_proto_depIdxs = []int32{
 	21, // 0: skerry.v1.HeldRequest.shell:type_name -> skerry.v1.RunShellRequest
 	22, // 1: skerry.v1.HeldRequest.command:type_name -> skerry.v1.RunCommandRequest
 	23, // 2: skerry.v1.HeldRequest.job:type_name -> skerry.v1.SubmitJobRequest
-	1,  // 3: skerry.v1.HoldExecutionRequest.held:type_name -> skerry.v1.Held
-	0,  // 4: skerry.v1.HoldExecutionRequest.request:type_name -> skerry.v1.HeldRequest
-	1,  // 5: skerry.v1.ListHeldResponse.held:type_name -> skerry.v1.Held
-	0,  // 6: skerry.v1.AssignHeldResponse.request:type_name -> skerry.v1.HeldRequest
-	24, // 7: skerry.v1.EndHeldRequest.verdict:type_name -> skerry.v1.Verdict
-	13, // 8: skerry.v1.PollPilotRequest.known:type_name -> skerry.v1.Allocation
-	25, // 9: skerry.v1.PollPilotRequest.leave:type_name -> skerry.v1.PoolProblem
-	13, // 10: skerry.v1.PollPilotResponse.allocation:type_name -> skerry.v1.Allocation
-	12, // 11: skerry.v1.PollPilotResponse.ended:type_name -> skerry.v1.EndedExecution
-	26, // 12: skerry.v1.Allocation.expires:type_name -> google.protobuf.Timestamp
-	26, // 13: skerry.v1.Allocation.cutoff:type_name -> google.protobuf.Timestamp
-	25, // 14: skerry.v1.Allocation.leaving:type_name -> skerry.v1.PoolProblem
-	27, // 15: skerry.v1.ExecutionPart.record:type_name -> skerry.v1.Execution
-	17, // 16: skerry.v1.ExportExecutionResponse.part:type_name -> skerry.v1.ExecutionPart
-	17, // 17: skerry.v1.ImportExecutionRequest.part:type_name -> skerry.v1.ExecutionPart
-	2,  // 18: skerry.v1.HoldControlService.HoldExecution:input_type -> skerry.v1.HoldExecutionRequest
-	4,  // 19: skerry.v1.HoldControlService.ListHeld:input_type -> skerry.v1.ListHeldRequest
-	6,  // 20: skerry.v1.HoldControlService.AssignHeld:input_type -> skerry.v1.AssignHeldRequest
-	8,  // 21: skerry.v1.HoldControlService.EndHeld:input_type -> skerry.v1.EndHeldRequest
-	10, // 22: skerry.v1.PilotControlService.PollPilot:input_type -> skerry.v1.PollPilotRequest
-	14, // 23: skerry.v1.PilotControlService.DismissPilot:input_type -> skerry.v1.DismissPilotRequest
-	16, // 24: skerry.v1.PilotControlService.ExportExecution:input_type -> skerry.v1.ExportExecutionRequest
-	19, // 25: skerry.v1.PilotControlService.ImportExecution:input_type -> skerry.v1.ImportExecutionRequest
-	3,  // 26: skerry.v1.HoldControlService.HoldExecution:output_type -> skerry.v1.HoldExecutionResponse
-	5,  // 27: skerry.v1.HoldControlService.ListHeld:output_type -> skerry.v1.ListHeldResponse
-	7,  // 28: skerry.v1.HoldControlService.AssignHeld:output_type -> skerry.v1.AssignHeldResponse
-	9,  // 29: skerry.v1.HoldControlService.EndHeld:output_type -> skerry.v1.EndHeldResponse
-	11, // 30: skerry.v1.PilotControlService.PollPilot:output_type -> skerry.v1.PollPilotResponse
-	15, // 31: skerry.v1.PilotControlService.DismissPilot:output_type -> skerry.v1.DismissPilotResponse
-	18, // 32: skerry.v1.PilotControlService.ExportExecution:output_type -> skerry.v1.ExportExecutionResponse
-	20, // 33: skerry.v1.PilotControlService.ImportExecution:output_type -> skerry.v1.ImportExecutionResponse
-	26, // [26:34] is the sub-list for method output_type
-	18, // [18:26] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	24, // 3: skerry.v1.Held.settings:type_name -> skerry.v1.CommandSettings
+	1,  // 4: skerry.v1.HoldExecutionRequest.held:type_name -> skerry.v1.Held
+	0,  // 5: skerry.v1.HoldExecutionRequest.request:type_name -> skerry.v1.HeldRequest
+	24, // 6: skerry.v1.HoldExecutionResponse.settings:type_name -> skerry.v1.CommandSettings
+	1,  // 7: skerry.v1.ListHeldResponse.held:type_name -> skerry.v1.Held
+	0,  // 8: skerry.v1.AssignHeldResponse.request:type_name -> skerry.v1.HeldRequest
+	25, // 9: skerry.v1.EndHeldRequest.verdict:type_name -> skerry.v1.Verdict
+	13, // 10: skerry.v1.PollPilotRequest.known:type_name -> skerry.v1.Allocation
+	26, // 11: skerry.v1.PollPilotRequest.leave:type_name -> skerry.v1.PoolProblem
+	13, // 12: skerry.v1.PollPilotResponse.allocation:type_name -> skerry.v1.Allocation
+	12, // 13: skerry.v1.PollPilotResponse.ended:type_name -> skerry.v1.EndedExecution
+	27, // 14: skerry.v1.Allocation.expires:type_name -> google.protobuf.Timestamp
+	27, // 15: skerry.v1.Allocation.cutoff:type_name -> google.protobuf.Timestamp
+	26, // 16: skerry.v1.Allocation.leaving:type_name -> skerry.v1.PoolProblem
+	28, // 17: skerry.v1.ExecutionPart.record:type_name -> skerry.v1.Execution
+	17, // 18: skerry.v1.ExportExecutionResponse.part:type_name -> skerry.v1.ExecutionPart
+	17, // 19: skerry.v1.ImportExecutionRequest.part:type_name -> skerry.v1.ExecutionPart
+	2,  // 20: skerry.v1.HoldControlService.HoldExecution:input_type -> skerry.v1.HoldExecutionRequest
+	4,  // 21: skerry.v1.HoldControlService.ListHeld:input_type -> skerry.v1.ListHeldRequest
+	6,  // 22: skerry.v1.HoldControlService.AssignHeld:input_type -> skerry.v1.AssignHeldRequest
+	8,  // 23: skerry.v1.HoldControlService.EndHeld:input_type -> skerry.v1.EndHeldRequest
+	10, // 24: skerry.v1.PilotControlService.PollPilot:input_type -> skerry.v1.PollPilotRequest
+	14, // 25: skerry.v1.PilotControlService.DismissPilot:input_type -> skerry.v1.DismissPilotRequest
+	16, // 26: skerry.v1.PilotControlService.ExportExecution:input_type -> skerry.v1.ExportExecutionRequest
+	19, // 27: skerry.v1.PilotControlService.ImportExecution:input_type -> skerry.v1.ImportExecutionRequest
+	3,  // 28: skerry.v1.HoldControlService.HoldExecution:output_type -> skerry.v1.HoldExecutionResponse
+	5,  // 29: skerry.v1.HoldControlService.ListHeld:output_type -> skerry.v1.ListHeldResponse
+	7,  // 30: skerry.v1.HoldControlService.AssignHeld:output_type -> skerry.v1.AssignHeldResponse
+	9,  // 31: skerry.v1.HoldControlService.EndHeld:output_type -> skerry.v1.EndHeldResponse
+	11, // 32: skerry.v1.PilotControlService.PollPilot:output_type -> skerry.v1.PollPilotResponse
+	15, // 33: skerry.v1.PilotControlService.DismissPilot:output_type -> skerry.v1.DismissPilotResponse
+	18, // 34: skerry.v1.PilotControlService.ExportExecution:output_type -> skerry.v1.ExportExecutionResponse
+	20, // 35: skerry.v1.PilotControlService.ImportExecution:output_type -> skerry.v1.ImportExecutionResponse
+	28, // [28:36] is the sub-list for method output_type
+	20, // [20:28] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerpool_proto_init() }
@@ -1478,11 +1558,13 @@ func file_skerry_v1_runnerpool_proto_init() {
 	file_skerry_v1_execution_proto_init()
 	file_skerry_v1_npu_proto_init()
 	file_skerry_v1_pool_proto_init()
+	file_skerry_v1_runnersettings_proto_init()
 	file_skerry_v1_runnerpool_proto_msgTypes[0].OneofWrappers = []any{
 		(*HeldRequest_Shell)(nil),
 		(*HeldRequest_Command)(nil),
 		(*HeldRequest_Job)(nil),
 	}
+	file_skerry_v1_runnerpool_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -43,7 +43,9 @@ type SchedulingReport struct {
 	Networks       []string `protobuf:"bytes,11,rep,name=networks,proto3" json:"networks,omitempty"`
 	PublicNetworks []string `protobuf:"bytes,12,rep,name=public_networks,json=publicNetworks,proto3" json:"public_networks,omitempty"`
 	// The first scan of devices has not ended, so chips may be incomplete.
-	Scanning      bool `protobuf:"varint,13,opt,name=scanning,proto3" json:"scanning,omitempty"`
+	Scanning bool `protobuf:"varint,13,opt,name=scanning,proto3" json:"scanning,omitempty"`
+	// Older runners omit it.
+	Settings      *SettingsReport `protobuf:"bytes,14,opt,name=settings,proto3" json:"settings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +169,13 @@ func (x *SchedulingReport) GetScanning() bool {
 		return x.Scanning
 	}
 	return false
+}
+
+func (x *SchedulingReport) GetSettings() *SettingsReport {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
 }
 
 // ChipGroup counts a runner's chips of one kind and model.
@@ -399,7 +408,7 @@ var File_skerry_v1_runnerschedule_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerschedule_proto_rawDesc = "" +
 	"\n" +
-	"\x1eskerry/v1/runnerschedule.proto\x12\tskerry.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x97\x05\n" +
+	"\x1eskerry/v1/runnerschedule.proto\x12\tskerry.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eskerry/v1/runnersettings.proto\"\xce\x05\n" +
 	"\x10SchedulingReport\x12*\n" +
 	"\x05chips\x18\x01 \x03(\v2\x14.skerry.v1.ChipGroupR\x05chips\x12,\n" +
 	"\x06claims\x18\x02 \x03(\v2\x14.skerry.v1.ChipClaimR\x06claims\x125\n" +
@@ -414,7 +423,8 @@ const file_skerry_v1_runnerschedule_proto_rawDesc = "" +
 	" \x01(\tR\farchitecture\x12\x1a\n" +
 	"\bnetworks\x18\v \x03(\tR\bnetworks\x12'\n" +
 	"\x0fpublic_networks\x18\f \x03(\tR\x0epublicNetworks\x12\x1a\n" +
-	"\bscanning\x18\r \x01(\bR\bscanning\x1a:\n" +
+	"\bscanning\x18\r \x01(\bR\bscanning\x125\n" +
+	"\bsettings\x18\x0e \x01(\v2\x19.skerry.v1.SettingsReportR\bsettings\x1a:\n" +
 	"\fWeightsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"w\n" +
@@ -456,7 +466,8 @@ var file_skerry_v1_runnerschedule_proto_goTypes = []any{
 	(*WorkloadSize)(nil),          // 3: skerry.v1.WorkloadSize
 	nil,                           // 4: skerry.v1.SchedulingReport.WeightsEntry
 	(*durationpb.Duration)(nil),   // 5: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(*SettingsReport)(nil),        // 6: skerry.v1.SettingsReport
+	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
 }
 var file_skerry_v1_runnerschedule_proto_depIdxs = []int32{
 	1, // 0: skerry.v1.SchedulingReport.chips:type_name -> skerry.v1.ChipGroup
@@ -465,12 +476,13 @@ var file_skerry_v1_runnerschedule_proto_depIdxs = []int32{
 	5, // 3: skerry.v1.SchedulingReport.reserve_after:type_name -> google.protobuf.Duration
 	4, // 4: skerry.v1.SchedulingReport.weights:type_name -> skerry.v1.SchedulingReport.WeightsEntry
 	5, // 5: skerry.v1.SchedulingReport.default_timeout:type_name -> google.protobuf.Duration
-	6, // 6: skerry.v1.ChipClaim.until:type_name -> google.protobuf.Timestamp
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	6, // 6: skerry.v1.SchedulingReport.settings:type_name -> skerry.v1.SettingsReport
+	7, // 7: skerry.v1.ChipClaim.until:type_name -> google.protobuf.Timestamp
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerschedule_proto_init() }
@@ -478,6 +490,7 @@ func file_skerry_v1_runnerschedule_proto_init() {
 	if File_skerry_v1_runnerschedule_proto != nil {
 		return
 	}
+	file_skerry_v1_runnersettings_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1584,7 +1584,9 @@ type AdoptWorkspaceRequest struct {
 	// The parent workspace, if this is a fork. It starts a new history.
 	ForkOf string `protobuf:"bytes,9,opt,name=fork_of,json=forkOf,proto3" json:"fork_of,omitempty"`
 	// The bundle was salvaged from a damaged copy, and may have no history.
-	Salvaged      bool `protobuf:"varint,10,opt,name=salvaged,proto3" json:"salvaged,omitempty"`
+	Salvaged bool `protobuf:"varint,10,opt,name=salvaged,proto3" json:"salvaged,omitempty"`
+	// Set for a visit, if the home has reported its limits.
+	HomeLimits    *WorkspaceLimits `protobuf:"bytes,11,opt,name=home_limits,json=homeLimits,proto3" json:"home_limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1687,6 +1689,13 @@ func (x *AdoptWorkspaceRequest) GetSalvaged() bool {
 		return x.Salvaged
 	}
 	return false
+}
+
+func (x *AdoptWorkspaceRequest) GetHomeLimits() *WorkspaceLimits {
+	if x != nil {
+		return x.HomeLimits
+	}
+	return nil
 }
 
 type AdoptWorkspaceResponse struct {
@@ -2141,7 +2150,7 @@ var File_skerry_v1_runnertransfer_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\n" +
-	"\x1eskerry/v1/runnertransfer.proto\x12\tskerry.v1\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x18skerry/v1/transfer.proto\x1a\x19skerry/v1/workspace.proto\")\n" +
+	"\x1eskerry/v1/runnertransfer.proto\x12\tskerry.v1\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x1eskerry/v1/runnersettings.proto\x1a\x18skerry/v1/transfer.proto\x1a\x19skerry/v1/workspace.proto\")\n" +
 	"\x13SetGrantKeysRequest\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\fR\x04keys\"\x16\n" +
 	"\x14SetGrantKeysResponse\";\n" +
@@ -2261,7 +2270,7 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x05route\x18\x02 \x01(\tR\x05route\"2\n" +
 	"\x12DropReplicaRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\"\x15\n" +
-	"\x13DropReplicaResponse\"\x9b\x02\n" +
+	"\x13DropReplicaResponse\"\xd8\x02\n" +
 	"\x15AdoptWorkspaceRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x14\n" +
@@ -2273,7 +2282,9 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x06bundle\x18\b \x01(\tR\x06bundle\x12\x17\n" +
 	"\afork_of\x18\t \x01(\tR\x06forkOf\x12\x1a\n" +
 	"\bsalvaged\x18\n" +
-	" \x01(\bR\bsalvaged\"u\n" +
+	" \x01(\bR\bsalvaged\x12;\n" +
+	"\vhome_limits\x18\v \x01(\v2\x1a.skerry.v1.WorkspaceLimitsR\n" +
+	"homeLimits\"u\n" +
 	"\x16AdoptWorkspaceResponse\x122\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x14.skerry.v1.WorkspaceR\tworkspace\x12'\n" +
 	"\x0fenvironment_ids\x18\x02 \x03(\tR\x0eenvironmentIds\"B\n" +
@@ -2373,9 +2384,10 @@ var file_skerry_v1_runnertransfer_proto_goTypes = []any{
 	(*TransferCounts)(nil),            // 35: skerry.v1.TransferCounts
 	(*TransferFile)(nil),              // 36: skerry.v1.TransferFile
 	(*Snapshot)(nil),                  // 37: skerry.v1.Snapshot
-	(*Workspace)(nil),                 // 38: skerry.v1.Workspace
-	(*Environment)(nil),               // 39: skerry.v1.Environment
-	(*EnvironmentRevision)(nil),       // 40: skerry.v1.EnvironmentRevision
+	(*WorkspaceLimits)(nil),           // 38: skerry.v1.WorkspaceLimits
+	(*Workspace)(nil),                 // 39: skerry.v1.Workspace
+	(*Environment)(nil),               // 40: skerry.v1.Environment
+	(*EnvironmentRevision)(nil),       // 41: skerry.v1.EnvironmentRevision
 }
 var file_skerry_v1_runnertransfer_proto_depIdxs = []int32{
 	33, // 0: skerry.v1.PrepareTransferRequest.mappings:type_name -> skerry.v1.TransferMapping
@@ -2398,44 +2410,45 @@ var file_skerry_v1_runnertransfer_proto_depIdxs = []int32{
 	32, // 17: skerry.v1.OfferReplicaResponse.environment_copies:type_name -> skerry.v1.OfferReplicaResponse.EnvironmentCopiesEntry
 	8,  // 18: skerry.v1.PullReplicaRequest.source:type_name -> skerry.v1.PullSource
 	8,  // 19: skerry.v1.AdoptWorkspaceRequest.source:type_name -> skerry.v1.PullSource
-	38, // 20: skerry.v1.AdoptWorkspaceResponse.workspace:type_name -> skerry.v1.Workspace
-	26, // 21: skerry.v1.FenceWorkspacesRequest.fences:type_name -> skerry.v1.Fence
-	38, // 22: skerry.v1.FenceWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
-	2,  // 23: skerry.v1.OfferEnvironmentResponse.peer:type_name -> skerry.v1.PeerAddress
-	8,  // 24: skerry.v1.AdoptEnvironmentRequest.source:type_name -> skerry.v1.PullSource
-	39, // 25: skerry.v1.AdoptEnvironmentResponse.environment:type_name -> skerry.v1.Environment
-	40, // 26: skerry.v1.AdoptEnvironmentResponse.revision:type_name -> skerry.v1.EnvironmentRevision
-	0,  // 27: skerry.v1.TransferControlService.SetGrantKeys:input_type -> skerry.v1.SetGrantKeysRequest
-	3,  // 28: skerry.v1.TransferControlService.PrepareTransfer:input_type -> skerry.v1.PrepareTransferRequest
-	6,  // 29: skerry.v1.TransferControlService.ReleaseTransfer:input_type -> skerry.v1.ReleaseTransferRequest
-	9,  // 30: skerry.v1.TransferControlService.RunTransfer:input_type -> skerry.v1.RunTransferRequest
-	12, // 31: skerry.v1.TransferControlService.StopTransfer:input_type -> skerry.v1.StopTransferRequest
-	14, // 32: skerry.v1.TransferControlService.ListTransferFiles:input_type -> skerry.v1.ListTransferFilesRequest
-	16, // 33: skerry.v1.TransferControlService.OfferReplica:input_type -> skerry.v1.OfferReplicaRequest
-	19, // 34: skerry.v1.TransferControlService.PullReplica:input_type -> skerry.v1.PullReplicaRequest
-	21, // 35: skerry.v1.TransferControlService.DropReplica:input_type -> skerry.v1.DropReplicaRequest
-	23, // 36: skerry.v1.TransferControlService.AdoptWorkspace:input_type -> skerry.v1.AdoptWorkspaceRequest
-	28, // 37: skerry.v1.TransferControlService.OfferEnvironment:input_type -> skerry.v1.OfferEnvironmentRequest
-	30, // 38: skerry.v1.TransferControlService.AdoptEnvironment:input_type -> skerry.v1.AdoptEnvironmentRequest
-	25, // 39: skerry.v1.TransferControlService.FenceWorkspaces:input_type -> skerry.v1.FenceWorkspacesRequest
-	1,  // 40: skerry.v1.TransferControlService.SetGrantKeys:output_type -> skerry.v1.SetGrantKeysResponse
-	4,  // 41: skerry.v1.TransferControlService.PrepareTransfer:output_type -> skerry.v1.PrepareTransferResponse
-	7,  // 42: skerry.v1.TransferControlService.ReleaseTransfer:output_type -> skerry.v1.ReleaseTransferResponse
-	10, // 43: skerry.v1.TransferControlService.RunTransfer:output_type -> skerry.v1.RunTransferResponse
-	13, // 44: skerry.v1.TransferControlService.StopTransfer:output_type -> skerry.v1.StopTransferResponse
-	15, // 45: skerry.v1.TransferControlService.ListTransferFiles:output_type -> skerry.v1.ListTransferFilesResponse
-	18, // 46: skerry.v1.TransferControlService.OfferReplica:output_type -> skerry.v1.OfferReplicaResponse
-	20, // 47: skerry.v1.TransferControlService.PullReplica:output_type -> skerry.v1.PullReplicaResponse
-	22, // 48: skerry.v1.TransferControlService.DropReplica:output_type -> skerry.v1.DropReplicaResponse
-	24, // 49: skerry.v1.TransferControlService.AdoptWorkspace:output_type -> skerry.v1.AdoptWorkspaceResponse
-	29, // 50: skerry.v1.TransferControlService.OfferEnvironment:output_type -> skerry.v1.OfferEnvironmentResponse
-	31, // 51: skerry.v1.TransferControlService.AdoptEnvironment:output_type -> skerry.v1.AdoptEnvironmentResponse
-	27, // 52: skerry.v1.TransferControlService.FenceWorkspaces:output_type -> skerry.v1.FenceWorkspacesResponse
-	40, // [40:53] is the sub-list for method output_type
-	27, // [27:40] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	38, // 20: skerry.v1.AdoptWorkspaceRequest.home_limits:type_name -> skerry.v1.WorkspaceLimits
+	39, // 21: skerry.v1.AdoptWorkspaceResponse.workspace:type_name -> skerry.v1.Workspace
+	26, // 22: skerry.v1.FenceWorkspacesRequest.fences:type_name -> skerry.v1.Fence
+	39, // 23: skerry.v1.FenceWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
+	2,  // 24: skerry.v1.OfferEnvironmentResponse.peer:type_name -> skerry.v1.PeerAddress
+	8,  // 25: skerry.v1.AdoptEnvironmentRequest.source:type_name -> skerry.v1.PullSource
+	40, // 26: skerry.v1.AdoptEnvironmentResponse.environment:type_name -> skerry.v1.Environment
+	41, // 27: skerry.v1.AdoptEnvironmentResponse.revision:type_name -> skerry.v1.EnvironmentRevision
+	0,  // 28: skerry.v1.TransferControlService.SetGrantKeys:input_type -> skerry.v1.SetGrantKeysRequest
+	3,  // 29: skerry.v1.TransferControlService.PrepareTransfer:input_type -> skerry.v1.PrepareTransferRequest
+	6,  // 30: skerry.v1.TransferControlService.ReleaseTransfer:input_type -> skerry.v1.ReleaseTransferRequest
+	9,  // 31: skerry.v1.TransferControlService.RunTransfer:input_type -> skerry.v1.RunTransferRequest
+	12, // 32: skerry.v1.TransferControlService.StopTransfer:input_type -> skerry.v1.StopTransferRequest
+	14, // 33: skerry.v1.TransferControlService.ListTransferFiles:input_type -> skerry.v1.ListTransferFilesRequest
+	16, // 34: skerry.v1.TransferControlService.OfferReplica:input_type -> skerry.v1.OfferReplicaRequest
+	19, // 35: skerry.v1.TransferControlService.PullReplica:input_type -> skerry.v1.PullReplicaRequest
+	21, // 36: skerry.v1.TransferControlService.DropReplica:input_type -> skerry.v1.DropReplicaRequest
+	23, // 37: skerry.v1.TransferControlService.AdoptWorkspace:input_type -> skerry.v1.AdoptWorkspaceRequest
+	28, // 38: skerry.v1.TransferControlService.OfferEnvironment:input_type -> skerry.v1.OfferEnvironmentRequest
+	30, // 39: skerry.v1.TransferControlService.AdoptEnvironment:input_type -> skerry.v1.AdoptEnvironmentRequest
+	25, // 40: skerry.v1.TransferControlService.FenceWorkspaces:input_type -> skerry.v1.FenceWorkspacesRequest
+	1,  // 41: skerry.v1.TransferControlService.SetGrantKeys:output_type -> skerry.v1.SetGrantKeysResponse
+	4,  // 42: skerry.v1.TransferControlService.PrepareTransfer:output_type -> skerry.v1.PrepareTransferResponse
+	7,  // 43: skerry.v1.TransferControlService.ReleaseTransfer:output_type -> skerry.v1.ReleaseTransferResponse
+	10, // 44: skerry.v1.TransferControlService.RunTransfer:output_type -> skerry.v1.RunTransferResponse
+	13, // 45: skerry.v1.TransferControlService.StopTransfer:output_type -> skerry.v1.StopTransferResponse
+	15, // 46: skerry.v1.TransferControlService.ListTransferFiles:output_type -> skerry.v1.ListTransferFilesResponse
+	18, // 47: skerry.v1.TransferControlService.OfferReplica:output_type -> skerry.v1.OfferReplicaResponse
+	20, // 48: skerry.v1.TransferControlService.PullReplica:output_type -> skerry.v1.PullReplicaResponse
+	22, // 49: skerry.v1.TransferControlService.DropReplica:output_type -> skerry.v1.DropReplicaResponse
+	24, // 50: skerry.v1.TransferControlService.AdoptWorkspace:output_type -> skerry.v1.AdoptWorkspaceResponse
+	29, // 51: skerry.v1.TransferControlService.OfferEnvironment:output_type -> skerry.v1.OfferEnvironmentResponse
+	31, // 52: skerry.v1.TransferControlService.AdoptEnvironment:output_type -> skerry.v1.AdoptEnvironmentResponse
+	27, // 53: skerry.v1.TransferControlService.FenceWorkspaces:output_type -> skerry.v1.FenceWorkspacesResponse
+	41, // [41:54] is the sub-list for method output_type
+	28, // [28:41] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnertransfer_proto_init() }
@@ -2445,6 +2458,7 @@ func file_skerry_v1_runnertransfer_proto_init() {
 	}
 	file_skerry_v1_environment_proto_init()
 	file_skerry_v1_rule_proto_init()
+	file_skerry_v1_runnersettings_proto_init()
 	file_skerry_v1_transfer_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_runnertransfer_proto_msgTypes[30].OneofWrappers = []any{}

@@ -139,8 +139,8 @@ func (c ExecutionRouter) readHeld(ctx context.Context, ws *raftlogv1.Workspace, 
 }
 
 // SendHeld starts a held execution on the runner that has its workspace. ctx has the
-// identity of the agent that submitted it.
-func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, req *skerryv1.HeldRequest) error {
+// identity of the agent that submitted it. Without terms, that runner's settings apply.
+func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, req *skerryv1.HeldRequest, terms *skerryv1.HomeTerms) error {
 	to, err := c.enter(ctx, ws)
 	if err != nil {
 		return err
@@ -162,6 +162,7 @@ func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id strin
 		return err
 	}
 	to.execution = id
+	to.terms = terms
 	_, err = l.send(ctx, to, keyed)
 	return err
 }

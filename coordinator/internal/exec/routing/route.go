@@ -38,6 +38,10 @@ type Target struct {
 	onlyKnown string
 	// execution, when set, is the id that a storage runner gave to what the call starts.
 	execution string
+	// terms, when set, are the settings that the home has resolved for what the call starts.
+	terms *skerryv1.HomeTerms
+	// homeLimits are those of a visiting workspace, if they are known.
+	homeLimits *skerryv1.WorkspaceLimits
 	// Waited is set for the start of an instance.
 	Waited instancerecord.Waits
 }
@@ -66,6 +70,7 @@ func (t Target) address(ctx context.Context, h http.Header) {
 	if t.execution != "" {
 		h.Set(skerryv1.HeaderExecution, t.execution)
 	}
+	t.addHomeSettings(h)
 	if cause := t.stopCause(ctx); cause != ending.Requested {
 		h.Set(ending.Header, cause)
 	}
@@ -268,7 +273,8 @@ func (c *Router) Reach(ws *raftlogv1.Workspace) (Target, error) {
 		return Target{}, rpcerr.Unreachable(ws.GetRunner())
 	}
 	view := c.Store.Read()
-	return Target{Link: live, Workspace: ws, skills: c.Skills, images: c.Images, family: view.Root(ws.GetAgent()), project: view.Agent(ws.GetAgent()).GetProject()}, nil
+	return Target{Link: live, Workspace: ws, skills: c.Skills, images: c.Images, family: view.Root(ws.GetAgent()), project: view.Agent(ws.GetAgent()).GetProject(),
+		homeLimits: HomeLimits(c.Links, ws)}, nil
 }
 
 // CheckRunner rejects a runner that the caller may not use, or that does not exist.

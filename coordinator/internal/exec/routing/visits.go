@@ -65,6 +65,7 @@ func (x runnerExecutor) addPlacement(ctx context.Context, l launch, ws *raftlogv
 	}
 	need.NpuKind, need.Network, need.RequireTier = opts.GetNpuKind(), opts.GetNetwork(), opts.GetRequireTier()
 	need.WorkloadId, need.Priority, need.ApiLevel = job.GetWorkloadId(), job.GetPriority(), l.needs.APILevel
+	l.addObserved(ctx, need, opts, job)
 	need.Runner = state.HomeOf(ws)
 	switch {
 	case l.joins != "":

@@ -132,6 +132,7 @@ func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
 			return err
 		}
 		req.Workspace, req.Agent, req.Epoch = id, ws.GetAgent(), ws.GetEpoch()
+		req.HomeLimits = routing.HomeLimits(r.Links, ws)
 		res, err := l.Transfers.AdoptWorkspace(ctx, connect.NewRequest(req))
 		if err != nil {
 			return &stepError{l.Name, err}

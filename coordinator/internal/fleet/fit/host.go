@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"skerry.internal/internal/api/visit"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -63,6 +64,9 @@ type Work struct {
 	// Home is the runner of a workspace that may visit. SameLabels are those in which another must equal it.
 	Home       *Host
 	SameLabels []string
+	// Command is such work as the rule of visits sees it. Terms are nil if the home has resolved no settings for it.
+	Command visit.Command
+	Terms   *skerryv1.HomeTerms
 }
 
 // WorkOf describes a queued request, whose token has the runner scope.
@@ -78,6 +82,17 @@ func WorkOf(h *skerryv1.Held, scope []string) *Work {
 		}
 	}
 	return w
+}
+
+// CommandOf describes a held command of a permanent runner to the rule of visits.
+func CommandOf(h *skerryv1.Held) visit.Command {
+	c := visit.Command{Project: h.GetProject(), Network: h.GetNetwork(), Workload: h.GetWorkloadId(), Volumes: h.GetVolumes(),
+		Chips: h.GetNpus() > 0, Image: h.GetHasImage(), Timeout: time.Duration(h.GetTimeoutS()) * time.Second,
+		Grace: time.Duration(h.GetGraceS()) * time.Second, CPUs: h.GetCpus(), Shm: int64(min(h.GetShm(), math.MaxInt64))}
+	if h.GetRequestsMemory() {
+		c.Memory = int64(min(h.GetMemory(), math.MaxInt64))
+	}
+	return c
 }
 
 // LacksHostNetwork reports whether a runner would refuse the network policy to a rank.

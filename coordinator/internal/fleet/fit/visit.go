@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"skerry.internal/internal/api/visit"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -39,10 +40,18 @@ var (
 	sameTier = Check{Tier,
 		func(h *Host, w *Work) bool { return !AtLeast(h.Tier, w.Home.Tier) },
 		func(_ *Host, w *Work) string { return "its sandbox is weaker than that of " + w.Home.Name }}
+	sameSettings = Check{Unlike,
+		func(h *Host, w *Work) bool { return otherSettings(h, w) != "" },
+		otherSettings}
+	withoutVolumes = Check{Volume,
+		func(_ *Host, w *Work) bool { return len(w.Needs.Volumes) > 0 },
+		func(_ *Host, w *Work) string {
+			return visit.OtherVolume(w.Needs.Volumes[0], w.Home.Name) + ", after an upgrade of " + w.Home.Name
+		}}
 	sameDefaults = Check{Unlike,
 		otherDefaults,
 		func(_ *Host, w *Work) string {
-			return "its default network policy or image differs from that of " + w.Home.Name
+			return "its default network policy or image differs from that of " + w.Home.Name + " (network.default, sandbox.containerd.image)"
 		}}
 	sameLabels = Check{Unlike,
 		func(h *Host, w *Work) bool { return otherLabel(h, w) != "" },
@@ -82,6 +91,10 @@ func lacksPolicy(h *Host, w *Work) bool {
 		policies = h.Scheduling.GetNetworks()
 	}
 	return w.Network != "" && w.Network != skerryv1.NetworkNone && !slices.Contains(policies, w.Network)
+}
+
+func otherSettings(h *Host, w *Work) string {
+	return w.Command.Obstacle(w.Terms, h.Scheduling.GetSettings())
 }
 
 func otherDefaults(h *Host, w *Work) bool {

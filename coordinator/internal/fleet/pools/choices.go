@@ -3,6 +3,7 @@ package pools
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -75,18 +76,14 @@ func (f *finder) hostOf(r fit.Runner) *fit.Host {
 func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held, misfits map[string]bool, s *stay) *choices {
 	view, home := f.store.Read(), state.HomeOf(ws)
 	c := &choices{at: time.Now(), epoch: ws.GetEpoch(), bound: f.bound(ws, h)}
-	work := fit.WorkOf(h, caller.Runners)
-	work.Granted, work.SameLabels = caller.GrantsNetwork(h.GetNetwork()), f.scheduler.Settings().InterchangeableBy
-	work.Home = &fit.Host{Runner: fit.Runner{Name: home}}
-	for _, r := range f.placer.Describe(view, ws.GetAgent(), []string{home}) {
-		work.Home = f.hostOf(r)
-	}
+	work := f.workOf(caller, ws, h)
 	c.lacks = fit.Command.Reject(work.Home, work)
 	c.home = c.lacks.Reason == "" && !misfits[home] && cmp.Or(h.GetRunner(), home) == home
 	if c.home && c.bound != "" && h.GetNodes() < 2 && ws.GetVisitHome() == "" {
 		return c
 	}
-	refuses := f.workspaces.Hosts(ws)
+	refuses, likeHome := f.workspaces.Hosts(ws), likeness(h, work)
+	hasFreeChips := map[string]bool{}
 	for _, r := range f.placer.RunnersFor(view, ws.GetAgent()) {
 		host := f.hostOf(r)
 		if r.Name == ws.GetRunner() && r.Schedule == skerryv1.RunnerCordoned { // its workspaces stay usable
@@ -113,10 +110,15 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 		case fit.OutOfScope, fit.Storage, fit.Pilot, fit.TooOld:
 		default:
 			if able {
-				c.add(r.Name, service, cmp.Or(fit.LikeHome.Reject(host, work).Message, refuses(r.Name), f.lacksSpace(view, ws, r.Name, s.hasCopy(r.Name))))
+				hasFreeChips[r.Name] = r.Devices[skerryv1.DeviceNPU].Free >= h.GetNpus()
+				c.add(r.Name, service, cmp.Or(likeHome.Reject(host, work).Message, refuses(r.Name), f.lacksSpace(view, ws, r.Name, s.hasCopy(r.Name))))
 			}
 		}
 	}
+	// A waiting command reports the first of these.
+	slices.SortStableFunc(c.unlike, func(a, b fit.Rejection) int {
+		return cmp.Compare(count(hasFreeChips[b.Runner]), count(hasFreeChips[a.Runner]))
+	})
 	if len(c.peers) < int(h.GetNodes()) && h.GetNodes() > 1 { // the director of gangs says what it lacks, or waits for it
 		c.visits = nil
 		c.few = c.home || !c.later

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/input"
@@ -20,6 +21,7 @@ import (
 type dispatcher struct {
 	store      statestore.Store
 	queue      *queue
+	finder     *finder
 	router     router
 	checkQuota func(ctx context.Context, procedure string, req any) *problem.Error
 }
@@ -78,7 +80,12 @@ func (d *dispatcher) sendAsAgent(ctx context.Context, e *entry, ws *raftlogv1.Wo
 	if !auth.Valid(view.Token(e.GetTokenId()), d.store.Now()) {
 		return auth.Unauthenticated("the token was revoked or has expired")
 	}
-	ctx, done := context.WithCancel(auth.WithIdentity(ctx, auth.IdentityOf(view, view.Token(e.GetTokenId()), e.GetDelegated())))
+	caller := auth.IdentityOf(view, view.Token(e.GetTokenId()), e.GetDelegated())
+	if e.Defaults != nil && caller.Agent != nil { // the agent may have changed them while the command waited
+		caller.Agent = proto.CloneOf(caller.Agent)
+		caller.Agent.Defaults = e.GetDefaults()
+	}
+	ctx, done := context.WithCancel(auth.WithIdentity(ctx, caller))
 	defer done()
 	procedure, message := rpc.NPUServiceSubmitJobProcedure, any(req.GetJob())
 	if req.GetShell() != nil {
@@ -89,7 +96,7 @@ func (d *dispatcher) sendAsAgent(ctx context.Context, e *entry, ws *raftlogv1.Wo
 	if refusal := d.checkQuota(ctx, procedure, message); refusal != nil {
 		return refusal
 	}
-	return d.router.SendHeld(ctx, ws, e.GetId(), req)
+	return d.router.SendHeld(ctx, ws, e.GetId(), req, d.finder.terms(caller, ws, e.Held))
 }
 
 // refused reports whether an error says that the request did not start and never will.

@@ -39,7 +39,7 @@
 //
 // Visits. A permanent runner holds a command that it cannot start now, and each command of a workspace
 // that is away, so it has all keys and records. The visitor offers a workspace's next command to the
-// scheduler, with the runners that it could use (choices.go). A grant is used in one job: move, then
+// scheduler, with the runners that it could use (choices.go and terms.go). A grant is used in one job: move, then
 // send. The files are copied before that, outside the gate. The home accepts a command that it holds
 // in one transaction, so it needs no record of the sending. An idle workspace returns after a short
 // time, because persistent homes, stopped instances and tool workers stay at home. The branch that a

@@ -29,7 +29,7 @@ type workspaces interface {
 }
 
 type router interface {
-	SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, req *skerryv1.HeldRequest) error
+	SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, req *skerryv1.HeldRequest, terms *skerryv1.HomeTerms) error
 }
 
 // Config has what a Manager uses.
@@ -82,14 +82,14 @@ func New(cfg Config) *Manager {
 	m.queue = &queue{links: m.links, mu: m.mu}
 	m.fleet = &fleet{store: m.store, links: m.links, starts: cfg.Starts, mu: m.mu}
 	m.jobs = &jobs{logger: cfg.Logger, mu: m.mu}
-	m.dispatcher = &dispatcher{store: m.store, queue: m.queue, router: cfg.Router, checkQuota: cfg.CheckQuota}
+	finder := &finder{store: m.store, links: m.links, placer: cfg.Placer, workspaces: cfg.Mover, scheduler: cfg.Scheduler}
+	m.dispatcher = &dispatcher{store: m.store, queue: m.queue, finder: finder, router: cfg.Router, checkQuota: cfg.CheckQuota}
 	m.mover = &mover{store: m.store, links: m.links, workspaces: cfg.Mover, chooseStorage: cfg.ChooseStorage, queue: m.queue, fleet: m.fleet, jobs: m.jobs}
 	m.lifecycle = &lifecycle{store: m.store, links: m.links, logger: cfg.Logger, copyArtifact: cfg.CopyArtifact, collectUsage: cfg.CollectUsage, holdings: cfg.Holdings,
 		handover: cfg.Handover, borrowers: cfg.Borrowers,
 		queue: m.queue, fleet: m.fleet, jobs: m.jobs, mover: m.mover}
 	m.Submitter = &Submitter{store: m.store, queue: m.queue, fleet: m.fleet}
 	m.shares = cfg.Scheduler
-	finder := &finder{store: m.store, links: m.links, placer: cfg.Placer, workspaces: cfg.Mover, scheduler: cfg.Scheduler}
 	m.visitor = &visitor{store: m.store, links: m.links, workspaces: cfg.Mover, queue: m.queue, jobs: m.jobs, dispatcher: m.dispatcher,
 		finder: finder, chips: cfg.Scheduler.Source(m.mu.wake)}
 	m.Executions = &Executions{store: m.store, links: m.links, queue: m.queue, fleet: m.fleet, visitor: m.visitor}

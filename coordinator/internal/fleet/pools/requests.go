@@ -78,6 +78,7 @@ func (s *Submitter) hold(ctx context.Context, ws *raftlogv1.Workspace, req *sker
 		return "", targetOf(l).Failure(ctx, err, routing.StartOf(req.GetRequest()))
 	}
 	h.Id = res.Msg.GetExecutionId()
+	h.Settings = res.Msg.GetSettings()
 	e := s.queue.find(h.Id)
 	if !res.Msg.GetKnown() {
 		s.queue.mu.update(func() {

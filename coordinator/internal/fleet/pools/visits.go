@@ -73,6 +73,7 @@ func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerr
 		return routing.Admission{}, v.checkSelector(ws, need)
 	}
 	v.addWorkload(home, need)
+	v.finder.addSettings(auth.Caller(ctx), ws, need)
 	c := v.finder.survey(auth.Caller(ctx), ws, need, nil, nil)
 	if c.none() {
 		return routing.Admission{Held: away, Checkable: true}, c.refusal(home)

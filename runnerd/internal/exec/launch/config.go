@@ -8,6 +8,7 @@ import (
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/internal/device/leases"
+	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/runnerd/internal/host/binds"
 	"skerry.internal/runnerd/internal/image/images"
 	"skerry.internal/runnerd/internal/image/imagestore"
@@ -54,4 +55,18 @@ type Settings struct {
 	// Networks and Volumes are indexed by name.
 	Networks map[string]Network
 	Volumes  map[string]Volume
+}
+
+// with returns the settings of a launch that has brought those of its home runner. home may be nil.
+func (s Settings) with(home *live.Settings) Settings {
+	if home == nil {
+		return s
+	}
+	s.Grace = home.Grace
+	s.Log = supervisor.LogLimits{HeadBytes: home.LogHead, TailBytes: home.LogTail}
+	s.Base.Limits = sandbox.Limits{CPUs: home.CPUs, MemoryBytes: home.Memory, MaxProcs: home.Processes, NoFile: uint64(home.OpenFiles), FileSize: uint64(home.FileBytes)}
+	s.Base.ThreadsHint = home.ThreadsHint
+	s.Base.TmpBytes = home.TmpBytes
+	s.Base.ShmBytes = home.ShmBytes
+	return s
 }

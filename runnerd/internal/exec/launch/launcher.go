@@ -81,7 +81,7 @@ func (l *Launcher) Held(id string) []*skerryv1.DeviceUse {
 func (l *Launcher) request(id string, w *workspace.Workspace, launch execution.Launch) *request {
 	p := l.planOf(id, launch)
 	launch.Direct = l.direct(launch, p)
-	r := &request{Launch: launch, id: id, plan: p, settings: l.cfg.Settings(), dir: l.cfg.ExecutionDir(id), workspace: w}
+	r := &request{Launch: launch, id: id, plan: p, settings: l.cfg.Settings().with(launch.Settings), dir: l.cfg.ExecutionDir(id), workspace: w}
 	if w != nil {
 		uid, gid := w.Owner()
 		r.files, r.agent, r.owner = w.Tree(), user{w.UID, w.GID}, user{uid, gid}

@@ -70,6 +70,23 @@ type Launch struct {
 	Rank *Rank `json:"rank,omitempty"`
 	// Attachments are what its sandbox gets besides the workspace.
 	Attachments Attachments `json:"attachments,omitzero"`
+	// Settings, if set, replace the runner's. The workspace's home runner resolved them when it accepted the command.
+	Settings *Settings `json:"settings,omitempty"`
+}
+
+// Settings are a runner's defaults and limits for one command. A limit of 0 means unlimited.
+type Settings struct {
+	Grace       time.Duration `json:"grace"`
+	CPUs        float64       `json:"cpus"`
+	Memory      int64         `json:"memory"`
+	Processes   int64         `json:"processes"`
+	ThreadsHint int           `json:"threads_hint"`
+	OpenFiles   int64         `json:"open_files"`
+	FileBytes   int64         `json:"file_bytes"`
+	TmpBytes    int64         `json:"tmp_bytes"`
+	ShmBytes    int64         `json:"shm_bytes"`
+	LogHead     int64         `json:"log_head"`
+	LogTail     int64         `json:"log_tail"`
 }
 
 // Rank is an execution's place in a gang.

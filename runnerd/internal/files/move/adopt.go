@@ -50,6 +50,9 @@ func (m Mover) adopt(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest) (
 	if err != nil {
 		return nil, err
 	}
+	if err := w.SetHomeLimits(ctx, req.GetHomeLimits()); err != nil {
+		return nil, err
+	}
 	if req.GetBundle() != "" && !w.Adopted() {
 		if err := m.unpack(ctx, w, req); err != nil {
 			return nil, err

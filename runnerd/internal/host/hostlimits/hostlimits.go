@@ -39,6 +39,14 @@ func Read() []occupancy.HostLimit {
 	return host{os.DirFS("/"), os.Geteuid() == 0, runtime.GOARCH, int64(os.Getpagesize()), hardLimit(unix.RLIMIT_NPROC), hardLimit(unix.RLIMIT_NOFILE)}.limits()
 }
 
+// Hard returns a hard rlimit of this process, which its sandboxes cannot exceed, or 0 if it is unlimited.
+func Hard(resource int) int64 {
+	if limit := hardLimit(resource); limit < math.MaxInt64 {
+		return limit
+	}
+	return 0
+}
+
 func hardLimit(resource int) int64 {
 	var limit unix.Rlimit
 	_ = unix.Getrlimit(resource, &limit) // it cannot fail

@@ -1,0 +1,47 @@
+package routing
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/internal/api/resources"
+	"skerry.internal/internal/api/visit"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// HomeLimits returns the limits that a workspace keeps during a visit. They are nil if it is at home, or its home has not reported any.
+func HomeLimits(directory links.Directory, ws *raftlogv1.Workspace) *skerryv1.WorkspaceLimits {
+	if ws.GetVisitHome() == "" {
+		return nil
+	}
+	home := directory.Get(ws.GetVisitHome())
+	if home == nil {
+		return nil
+	}
+	return home.Inventory().Scheduling.GetSettings().GetWorkspace()
+}
+
+func (t Target) addHomeSettings(h http.Header) {
+	if t.Workspace.GetVisitHome() != "" {
+		visit.WriteLimits(h, t.homeLimits)
+	}
+	if t.terms != nil {
+		visit.WriteTerms(h, t.terms)
+	}
+}
+
+// addObserved adds to need what decides which settings a command observes. One of opts and job is nil, and the other has the agent's defaults.
+func (l launch) addObserved(ctx context.Context, need *skerryv1.Held, opts *skerryv1.RunOptions, job *skerryv1.SubmitJobRequest) {
+	agent := auth.Caller(ctx).Agent
+	need.Defaults = append([]byte{}, agent.GetDefaults()...)
+	need.Project = agent.GetProject()
+	grace, _ := resources.ParseGrace("", opts.GetGrace()+job.GetGrace()) // a runner refuses an invalid one
+	need.GraceS = uint32(grace / time.Second)
+	need.Shm = uint64(l.needs.Shm)
+	need.RequestsMemory = l.needs.Memory > 0
+	need.HasImage = opts.GetImage() != ""
+}

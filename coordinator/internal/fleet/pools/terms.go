@@ -1,0 +1,75 @@
+package pools
+
+import (
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/fleet/fit"
+	"skerry.internal/coordinator/state"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// workOf describes a held command of a permanent runner.
+func (f *finder) workOf(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held) *fit.Work {
+	home := state.HomeOf(ws)
+	work := fit.WorkOf(h, caller.Runners)
+	work.Granted = caller.GrantsNetwork(h.GetNetwork())
+	work.SameLabels = f.scheduler.Settings().InterchangeableBy
+	work.Home = f.describe(ws, home)
+	work.Command = fit.CommandOf(h)
+	if h.GetSettings() != nil {
+		work.Terms = work.Command.Terms(home, h.GetSettings(), work.Home.Scheduling.GetSettings().GetContent())
+	}
+	return work
+}
+
+func (f *finder) describe(ws *raftlogv1.Workspace, runner string) *fit.Host {
+	for _, r := range f.placer.Describe(f.store.Read(), ws.GetAgent(), []string{runner}) {
+		return f.hostOf(r)
+	}
+	return &fit.Host{Runner: fit.Runner{Name: runner}}
+}
+
+// homeMayRun reports whether a command could run at its home. A home that has not reported all its chips counts as able.
+func homeMayRun(work *fit.Work) bool {
+	unknown := work.Home.Scheduling == nil || work.Home.Scheduling.GetScanning()
+	return unknown || fit.Command.Fits(work.Home, work)
+}
+
+// addSettings gives a new command the settings that its home has reported, unless the home can never run it.
+// The home replaces them when it accepts the command.
+func (f *finder) addSettings(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held) {
+	if work := f.workOf(caller, ws, h); homeMayRun(work) {
+		h.Settings = work.Home.Scheduling.GetSettings().GetCommand()
+	}
+}
+
+// joinsElsewhere reports whether a command must run beside an execution that is on a visit.
+func joinsElsewhere(h *skerryv1.Held, work *fit.Work) bool {
+	return h.GetRunner() != "" && h.GetRunner() != work.Home.Name
+}
+
+// likeness returns the checks that compare another runner with a command's home.
+func likeness(h *skerryv1.Held, work *fit.Work) fit.List {
+	switch {
+	case !homeMayRun(work), joinsElsewhere(h, work):
+		return fit.InsteadOfHome
+	case work.Terms == nil:
+		return fit.LikeOldHome
+	}
+	return fit.LikeHome
+}
+
+// terms returns what the workspace's runner needs to treat a command as its home would, or nil if that runner's own settings apply.
+func (f *finder) terms(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held) *skerryv1.HomeTerms {
+	if h.GetSettings() == nil {
+		return nil
+	}
+	work := f.workOf(caller, ws, h)
+	if !homeMayRun(work) {
+		return nil
+	}
+	if joinsElsewhere(h, work) && !fit.LikeHome.Fits(f.describe(ws, ws.GetRunner()), work) {
+		return nil
+	}
+	return work.Terms
+}
