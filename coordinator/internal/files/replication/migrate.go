@@ -241,6 +241,9 @@ func (m *Migrator) copyArtifact(ctx context.Context, from *raftlogv1.Runner, v *
 // moveWorkspace copies a workspace while it is in use, and hands it over when it is idle.
 func (m *Migrator) moveWorkspace(ctx context.Context, from *raftlogv1.Runner, id string, past bool) error {
 	ws, l := m.Mover.Store.Read().Workspace(id), m.Mover.Links.Get(from.GetName())
+	if ws.GetRestore().GetVisit() { // it arrives in a moment, and after the deadline a failure is final
+		ws = m.Mover.Router.AwaitRestore(ctx, ws, handoverWait)
+	}
 	switch {
 	case ws.GetRunner() != from.GetName():
 		return nil
