@@ -160,7 +160,7 @@ func (c *Coordinator) wireRunners() {
 	c.artifacts = &artifact.Service{Store: c.node, Links: c.links, Copies: c.copies, Quota: c.quota, Router: c.router}
 	c.skills = &artifact.Skills{Artifacts: c.artifacts}
 	c.router.Skills = c.skills.Mount
-	c.completions = &inbox.Completions{Store: c.node, Seen: c.seen, Spoiled: c.metrics.spoiled, Logger: c.logger}
+	c.completions = &inbox.Completions{Store: c.node, Links: c.links, Seen: c.seen, Spoiled: c.metrics.spoiled, Logger: c.logger}
 	c.collector = &usage.Collector{Store: c.node, Links: c.links, Logger: c.logger}
 	c.inboxes = &inbox.Service{Store: c.node}
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version, KeepAlive: c.cfg.KeepAlive.D()}
@@ -174,7 +174,7 @@ func (c *Coordinator) wireRunners() {
 	}}
 	migrator := &replication.Migrator{Mover: c.mover, Restorer: c.restorer, Gate: &c.router.Gate, Artifacts: c.copies,
 		Instances: c.holdings.Mover, Names: c.holdings.Index, Images: c.imageReplicas, Holdings: c.holdings.Last}
-	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger, Placer: c.placer, Scheduler: c.scheduler,
+	c.pools = pools.New(pools.Config{Seen: c.seen, Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger, Placer: c.placer, Scheduler: c.scheduler,
 		Handover: c.handover, Starts: c.turns, Borrowers: c.locator.Supplier.Loans.Awaited,
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: collectLast(c), CheckQuota: c.guard.Check, Holdings: c.holdings})
 	c.router.Visits = c.pools.Visits
@@ -277,7 +277,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewDefaultsServiceHandler(&defaults.Service{Store: c.node, Quota: c.quota}, opts...))
 	calls.Handle(rpc.NewWorkspaceServiceHandler(workspaces, opts...))
 	calls.Handle(rpc.NewRunnerServiceHandler(&runners.Service{Store: c.node, Links: c.links, Events: &c.events, Damage: c.replicator.Damage, Placer: c.placer, Holdings: c.holdings,
-		Dependents: c.locator.Supplier.Loans.Dependents, Version: c.version, Policy: c.cfg.Placement.Policy}, opts...))
+		Dependents: c.locator.Supplier.Loans.Dependents, Removing: c.pools.Executions.Removing, Version: c.version, Policy: c.cfg.Placement.Policy}, opts...))
 	calls.Handle(rpc.NewTokenServiceHandler(&auth.TokenService{Store: c.node, CutLinks: c.links.CutToken, Issuer: c.issuer, Placer: c.placer}, opts...))
 	calls.Handle(rpc.NewAgentServiceHandler(&auth.AgentService{Store: c.node, Issuer: c.issuer, Archived: c.stopper.Archived}, opts...))
 	calls.Handle(rpc.NewWorkServiceHandler(c.stopper, opts...))

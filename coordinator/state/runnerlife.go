@@ -107,3 +107,8 @@ func (p processor) checkRemoval(runner *raftlogv1.Runner) *raftlogv1.Answer {
 func (p processor) replicated(ws *raftlogv1.Workspace) bool {
 	return !Behind(ws) && ws.GetRestore() == nil
 }
+
+// RunnerRemoved reports whether a runner number was given out, and its runner has left the cluster.
+func (r Reader) RunnerRemoved(number uint32) bool {
+	return number > 0 && number < r.Cluster().GetNextRunnerNumber() && r.RunnerByNumber(number) == nil
+}

@@ -35,6 +35,7 @@ const (
 // Completions adds finished executions to inboxes.
 type Completions struct {
 	Store   statestore.Store
+	Links   links.Directory
 	Seen    *Seen
 	Spoiled *spoiled.Counter
 	Logger  *slog.Logger
@@ -123,6 +124,31 @@ func (s *Completions) commitEnds(ctx context.Context, stop func(), l *links.Link
 			}
 		}
 		s.countFaults(l, batch)
+		s.markStandIns(op, l)
+	}
+}
+
+// reports says whether a runner's report of an execution's end counts. That is the task of the runner whose
+// number the id carries. A visited runner stands in for a home that was removed or is not connected.
+func (s *Completions) reports(l *links.Link, id ids.ID) bool {
+	if id.Runner() == l.Number {
+		return true
+	}
+	view := s.Store.Read()
+	if view.PoolRunner(l.Name) {
+		return false
+	}
+	home := view.RunnerByNumber(id.Runner())
+	away := home != nil && !view.PoolRunner(home.GetName()) && s.Links.Open(home.GetName()) == nil
+	return away || view.RunnerRemoved(id.Runner())
+}
+
+// markStandIns keeps a home that returns from delivering the ends again that a visited runner has reported.
+func (s *Completions) markStandIns(op *raftlogv1.RecordEnds, l *links.Link) {
+	for _, end := range op.GetEnds() {
+		if id, err := ids.Parse(ids.Execution, end.GetExecutionId()); err == nil && id.Runner() != l.Number {
+			s.Seen.Add(end.GetExecutionId())
+		}
 	}
 }
 
@@ -165,16 +191,16 @@ func gatherEnds(first toldEnds, told <-chan toldEnds) []toldEnds {
 	return batch
 }
 
-// addEnds keeps what this runner may tell of: executions that carry its number.
+// addEnds keeps the ends that this runner may report.
 // That the agent works there is for the state to check.
 func (s *Completions) addEnds(op *raftlogv1.RecordEnds, l *links.Link, msg *skerryv1.WatchEndsResponse) {
 	changes := s.Store.Read().ActiveVersion() >= state.EnvironmentEndVersion
 	guests := s.Store.Read().ActiveVersion() >= state.InstanceVersion
 	for _, end := range msg.GetEnds() {
 		out := &raftlogv1.End{Seq: end.GetSeq()}
-		if id, err := ids.Parse(ids.Execution, end.GetExecutionId()); err == nil && id.Runner() == l.Number && input.NamePattern.MatchString(end.GetAgent()) {
+		if id, err := ids.Parse(ids.Execution, end.GetExecutionId()); err == nil && s.reports(l, id) && input.NamePattern.MatchString(end.GetAgent()) {
 			out.ExecutionId, out.Agent, out.State = end.GetExecutionId(), end.GetAgent(), input.Clip(end.GetState(), 32)
-			out.Text, out.Seen = endText(end), s.Seen.has(end.GetExecutionId()) || changes && end.GetStep()
+			out.Text, out.Seen = endText(end), s.Seen.Has(end.GetExecutionId()) || changes && end.GetStep()
 			out.Guest = guests && l.Census.HasGuest(end.GetAgent())
 		}
 		if id, err := ids.Parse(ids.Revision, end.GetRevisionId()); changes && err == nil && id.Runner() == l.Number && input.NamePattern.MatchString(end.GetAgent()) {
@@ -224,7 +250,8 @@ func (s *Seen) Add(id string) {
 	s.new[id] = true
 }
 
-func (s *Seen) has(id string) bool {
+// Has reports whether an execution's completion is marked as seen.
+func (s *Seen) Has(id string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.new[id] || s.old[id]

@@ -61,10 +61,12 @@ func (c ExecutionRouter) holderOf(ctx context.Context, kind ids.Kind, text strin
 	}
 	view := c.Router.Store.Read()
 	switch runner := view.RunnerByNumber(id.Runner()); {
-	case runner == nil: // pilots hand over the steps of environment changes, and the commands of instances
-		return runnerHolder(c.storageWith(ctx, view, text))
+	case runner == nil:
+		return strayHolder{executions: c, kind: kind, id: id}
 	case runner.GetStorageOnly() || c.Held.Has(ctx, runner.GetName(), id.As(ids.Execution).String()):
 		return poolHolder{held: c.Held, storage: runner.GetName(), id: id.As(ids.Execution).String()}
+	case c.Router.Links.Open(runner.GetName()) == nil:
+		return strayHolder{executions: c, kind: kind, id: id, home: runner.GetName()}
 	default:
 		return runnerHolder(runner.GetName())
 	}
@@ -182,7 +184,7 @@ func (c ExecutionRouter) routeForeign(ctx context.Context, text string) (Target,
 func (c ExecutionRouter) executionRunner(ctx context.Context, text string) (string, error) {
 	runner := c.holderOf(ctx, ids.Execution, text).runner(ctx)
 	if runner == "" || !auth.Caller(ctx).Allows(runner) {
-		return "", noExecution()
+		return "", missingExecution(c.Router.Store.Read(), auth.Caller(ctx), text)
 	}
 	return runner, nil
 }

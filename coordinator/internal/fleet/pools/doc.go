@@ -58,7 +58,9 @@
 //
 // Failures of visits. Without a leader, running commands continue and held ones wait. While the home
 // is down, a visiting workspace can be read and written, but starts no command. Commits are copied
-// home as they occur, so the workspace survives the removal of the visited runner.
+// home as they occur, so the workspace survives the removal of the visited runner. While the home is
+// not connected, and after its removal, calls find an execution by asking the agent's other runners, and the
+// visited runner's report of its end counts. Commands that had not started are lost with a removed home.
 //
 // Drains. A drain waits for its runner's visitors, which leave when they are idle, and for the held commands
 // that have not started, because they need the home to start. Its deadline cancels only the held commands that

@@ -2,6 +2,7 @@ package pools
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -23,6 +24,8 @@ type Executions struct {
 	queue   *queue
 	fleet   *fleet
 	visitor *visitor
+	seen    completions
+	logger  *slog.Logger
 }
 
 // Has implements routing.HeldExecutions.

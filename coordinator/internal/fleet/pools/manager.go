@@ -49,6 +49,7 @@ type Config struct {
 	Holdings      holdings
 	Handover      handover
 	Starts        starts
+	Seen          completions
 	// Borrowers names the runners that still read images from a lender, or returns "".
 	Borrowers func(lender string) string
 	// CheckQuota returns an error if the caller may not make a call.
@@ -92,7 +93,7 @@ func New(cfg Config) *Manager {
 	m.shares = cfg.Scheduler
 	m.visitor = &visitor{store: m.store, links: m.links, workspaces: cfg.Mover, queue: m.queue, jobs: m.jobs, dispatcher: m.dispatcher,
 		finder: finder, chips: cfg.Scheduler.Source(m.mu.wake)}
-	m.Executions = &Executions{store: m.store, links: m.links, queue: m.queue, fleet: m.fleet, visitor: m.visitor}
+	m.Executions = &Executions{store: m.store, links: m.links, queue: m.queue, fleet: m.fleet, visitor: m.visitor, seen: cfg.Seen, logger: cfg.Logger}
 	m.copies = &copies{store: m.store, links: m.links, jobs: m.jobs, collectUsage: cfg.CollectUsage}
 	m.Visits = &Visits{store: m.store, links: m.links, queue: m.queue, submitter: m.Submitter, finder: finder, visitor: m.visitor, scheduler: cfg.Scheduler}
 	m.reset()

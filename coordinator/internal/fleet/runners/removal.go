@@ -2,6 +2,7 @@ package runners
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -47,11 +48,17 @@ func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv
 			"runner %q has the only complete copy of an image that is read on demand by %s", name, dependents).
 			Suggest("drain it while it is up (%s), or use --force and let those reads fail", action.DrainRunner)
 	}
+	queued, reportCommands := s.Removing(ctx, name)
+	if queued > 0 && !req.Msg.GetForce() {
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, "keep it up until they have started, cancel them, or use --force and lose them",
+			"runner %q has queued %d commands that wait for other runners", name, queued)
+	}
 	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RemoveRunner{RemoveRunner: &raftlogv1.RemoveRunner{Name: name, Force: req.Msg.GetForce()}}})
 	if err != nil {
 		return nil, removalRefused(err)
 	}
 	s.Holdings.ReportLoss(ctx, name, "was removed", lost)
+	reportCommands(ctx)
 	if view.Holder(pki.RoleRunner, name) != nil {
 		_, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_DenyMember{DenyMember: &raftlogv1.DenyMember{Role: pki.RoleRunner, Name: name}}})
 		if err != nil {
@@ -61,6 +68,9 @@ func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv
 	out := &skerryv1.RemoveRunnerResponse{Runner: s.apiRunner(answer.GetRunner()), Losses: s.Holdings.Describe(lost)}
 	if lost == nil {
 		out.Losses = []string{"any instances and named images that it had; they are unknown, so no agent was notified"}
+	}
+	if queued > 0 {
+		out.Losses = append(out.Losses, fmt.Sprintf("%d queued commands", queued))
 	}
 	if dependents != "" {
 		out.Losses = append(out.Losses, "the only complete copy of an image that is read on demand by "+dependents)

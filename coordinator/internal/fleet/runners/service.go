@@ -30,8 +30,10 @@ type Service struct {
 	Holdings holdings
 	// Dependents names the runners that read an image which only a lender has, or returns "".
 	Dependents func(lender string) string
-	Version    string
-	Policy     string
+	// Removing counts the queued commands that a runner's removal loses. report notifies their agents afterwards.
+	Removing func(ctx context.Context, runner string) (queued int, report func(context.Context))
+	Version  string
+	Policy   string
 }
 
 // ListRunners implements RunnerServiceHandler: the replicated state with the

@@ -1,0 +1,99 @@
+package routing
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// strayHolder is the holder of an id whose runner was removed or is not connected.
+// An execution that ran on a visit is still on the visited runner.
+type strayHolder struct {
+	executions ExecutionRouter
+	kind       ids.Kind
+	id         ids.ID
+	// home is the runner that the id carries, or "" if that was removed.
+	home string
+}
+
+func (h strayHolder) runner(ctx context.Context) string {
+	view, found := h.executions.Router.Store.Read(), ""
+	if h.kind != ids.Output && !view.PoolRunner(h.home) {
+		found = h.visited(ctx, view)
+	}
+	if name := cmp.Or(found, h.home); name != "" {
+		return name
+	}
+	// Pilots hand over the steps of environment changes, and the commands of instances.
+	return h.executions.storageWith(ctx, view, h.id.String())
+}
+
+func (strayHolder) route(ctx context.Context, call executionCall) (Target, error) {
+	return call.find(ctx, call.id)
+}
+
+func (strayHolder) describe(*skerryv1.Execution) bool { return false }
+
+// visited returns a permanent runner that has the execution, if the caller may know of that, or "".
+func (h strayHolder) visited(ctx context.Context, view state.Reader) string {
+	caller, links := auth.Caller(ctx), h.executions.Router.Links
+	var asked []*raftlogv1.Workspace
+	for _, name := range runnersUsedBy(view, caller) {
+		if caller.Allows(name) && !view.PoolRunner(name) && links.Open(name) != nil {
+			asked = append(asked, &raftlogv1.Workspace{Runner: name})
+		}
+	}
+	find := &skerryv1.FindExecutionRequest{ExecutionId: h.id.As(ids.Execution).String()}
+	found, _, _ := FanOut(ctx, asked, true, func(ctx context.Context, at *raftlogv1.Workspace) (string, error) {
+		l := links.Open(at.GetRunner())
+		if l == nil {
+			return "", nil
+		}
+		res, _ := l.Control.FindExecution(ctx, connect.NewRequest(find)) // a runner that fails has nothing to show
+		owner := msgOf(res).GetAgent()
+		if owner == "" || !caller.Oversees(view, owner) {
+			return "", nil
+		}
+		return l.Name, nil
+	})
+	return cmp.Or(found...)
+}
+
+// runnersUsedBy lists, with repetitions, the runners that have a workspace or a branch of
+// the caller or of its descendants. An admin can cancel any agent's execution, and gets all runners.
+func runnersUsedBy(view state.Reader, caller auth.Identity) (names []string) {
+	if caller.Role == skerryv1.RoleAdmin {
+		for _, r := range view.Runners() {
+			names = append(names, r.GetName())
+		}
+		return names
+	}
+	for _, agent := range slices.Concat([]*raftlogv1.Agent{view.Agent(caller.Subject)}, view.Descendants(caller.Subject)) {
+		for _, ws := range view.WorkspacesOfAgent(agent.GetName()) {
+			names = append(names, ws.GetRunner())
+		}
+		for _, b := range view.BranchesOfAgent(agent.GetName()) {
+			names = append(names, b.GetRunner())
+		}
+	}
+	return names
+}
+
+// missingExecution is the error for an id that no runner has. A token with a scope learns nothing of other runners.
+func missingExecution(view state.Reader, caller auth.Identity, text string) *problem.Error {
+	e := noExecution()
+	if id, err := ids.Parse(ids.Execution, text); err == nil && len(caller.Runners) == 0 && view.RunnerRemoved(id.Runner()) {
+		e.Message += ": its record was on a runner that has left the cluster"
+		e.Remedy = "check your files for its results, and run the command again if necessary"
+	}
+	return e
+}
