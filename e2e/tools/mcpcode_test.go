@@ -61,6 +61,14 @@ func TestMCPRunCode(t *testing.T) {
 	devtest.Succeed(t, m.API().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: x.ID})
 	run("2 * 21", "", "stopped")
 	x.Resume()
+
+	// The first call after a start runs under a second key, which is none of the caller's.
+	const count = "n = globals().get('n', 0) + 1; f'n is {n}'"
+	run(count, `"idempotency_key":"step",`, "n is 1")
+	run(count, `"idempotency_key":"step.2",`, "n is 2")
+	devtest.Succeed(t, m.API().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: x.ID})
+	run(count, `"idempotency_key":"step",`, "n is 1")
+	x.Resume()
 	run("2 * 21", "", "\n42\n")
 
 	s.Answers("run_code", `{"code":"1"}`, "instance_start")

@@ -57,10 +57,11 @@ func runCode(ctx context.Context, c Clients, a struct {
 	}
 	e, err := call(key)
 	if err == nil && e.GetVerdict().GetExitCode() == kernels.NoServer {
-		if err := kernels.Start(ctx, skerryv1connect.NewExecutionServiceClient(c.API.Connection()), a.Instance); err != nil {
+		var second string
+		if second, err = startServer(ctx, c, a.Instance, e); err != nil {
 			return nil, err
 		}
-		e, err = call(key[:min(len(key), 126)] + ".2")
+		e, err = call(second)
 	}
 	if err != nil {
 		return nil, startError(err, key)
@@ -74,29 +75,14 @@ func runCode(ctx context.Context, c Clients, a struct {
 	return r, err
 }
 
-// sameCall returns the execution that has the idempotency key of req, if it runs the same code. Otherwise it returns refusal.
-// A runner compares whole requests, which include the kernels' program, and the bytes of that program differ between releases.
-func sameCall(ctx context.Context, c Executions, req *skerryv1.RunCommandRequest, refusal error) (*skerryv1.Execution, error) {
-	list := &skerryv1.ListExecutionsRequest{Limit: listedExecutions, AllowPartial: true}
-	for {
-		page, err := invoke(ctx, c.ListExecutions, list)
-		if err != nil {
-			return nil, err
-		}
-		for _, listed := range page.GetExecutions() {
-			if listed.GetIdempotencyKey() != req.GetOptions().GetIdempotencyKey() {
-				continue
-			}
-			res, err := invoke(ctx, c.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: listed.GetId(), WaitMs: req.GetOptions().WaitMs})
-			if err != nil || kernels.IsCall(res.GetExecution().GetCommand(), req) {
-				return res.GetExecution(), err
-			}
-		}
-		if page.GetNextPageToken() == "" {
-			return nil, refusal
-		}
-		list.PageToken = page.GetNextPageToken()
+// startServer follows an execution that has found no server, and returns the key of the call's second one.
+// A repeated call needs no server, and so works after the instance has stopped.
+func startServer(ctx context.Context, c Clients, instance string, first *skerryv1.Execution) (key string, err error) {
+	key, used, err := secondKey(ctx, c.Executions, first)
+	if err != nil || used {
+		return key, err
 	}
+	return key, kernels.Start(ctx, skerryv1connect.NewExecutionServiceClient(c.API.Connection()), instance)
 }
 
 var imageLine = lazyre.New(`\[image (/tmp/skerry-image-[0-9a-f]{16}\.(?:png|jpeg))\]`)
