@@ -7,62 +7,113 @@ import (
 	"time"
 )
 
-// followRecipes handles a copied file that can change what a recipe does, although no rule needs it. The destination may have
-// run the old recipe since the last sync. rsync would bring back the source's outdated target, and make would run the new recipe.
+// followRecipes handles the targets that the destination has written since the last sync. Any change that the sync brings can
+// alter what their recipes do, whatever the rules say: a script can read its settings from a .csv file, or its prompt from a .md file.
+// rsync would bring back the source's outdated target, and make would run the new recipe.
 //
 // An equal target gets the source's time, as with rsync. A target that the sync keeps may be a hand edit, so it only gets a warning.
 func (t *timing) followRecipes() {
 	if !t.hasBuildFiles {
 		return
 	}
+	changes := t.arrivingChanges()
 	targets := t.targetsNewerAtDest()
-	if len(targets) == 0 {
+	if len(changes) == 0 || len(targets) == 0 {
 		return
 	}
-	parts := t.arrivingRecipeParts()
-	if len(parts) == 0 {
-		return
-	}
-	atSource, atDest := map[string]time.Time{}, map[string]time.Time{}
+	atSource := map[string]time.Time{}
 	for file, s := range targets {
-		atSource[file] = s.from.modified
-		atDest[file] = s.to.modified
+		if s.from != nil {
+			atSource[file] = s.from.modified
+		}
 	}
-	sourceTimes := t.sourceTimes()
-	current := except(targets, t.project.targets.NewerPrerequisites(atDest, sourceTimes))
-	outdated := t.project.targets.NewerPrerequisites(atSource, sourceTimes)
+	current := except(targets, t.rebuiltAtDest(targets))
 	outdatedByCopy := t.project.targets.NewerPrerequisites(atSource, t.plannedTimes())
-	uncertain := t.project.targets.Uncertain(maps.Keys(current))
+	mayBeOutdated := t.mayBeOutdated(atSource)
 	var missed []*step
 	for file, s := range current {
-		_, isUncertain := uncertain[file]
+		isEqual := s.from != nil && s.from.version().same(s.to.version())
 		switch {
-		case !outdatedByCopy[file].IsZero() && s.from.version().same(s.to.version()):
+		case isEqual && !outdatedByCopy[file].IsZero():
 			s.time = s.from.modified
-		case !outdated[file].IsZero(), isUncertain:
+		case !isEqual, mayBeOutdated[file]:
 			missed = append(missed, s)
 		}
 	}
-	t.warn("make may not rebuild these outputs for the change of "+firstNames(parts)+"; delete them at the destination if their recipe has changed or failed", missed)
+	t.warn("if their recipes have failed, or read "+firstNames(changes)+" without a rule that says so, run make -B at the destination for these outputs", missed)
 }
 
 // targetsNewerAtDest returns the kept and the equal targets that the destination has written last, by their paths in the project.
+// They include those that the source lacks, if rsync would delete them.
 func (t *timing) targetsNewerAtDest() map[string]*step {
+	candidates := slices.Concat(t.keptOutputs(), t.shared)
+	for _, at := range t.report.Edited {
+		if t.Delete && t.source.top.at(at) == nil {
+			candidates = append(candidates, &step{path: at, to: t.dest.top.at(at)})
+		}
+	}
 	targets := map[string]*step{}
-	for _, s := range slices.Concat(t.keptOutputs(), t.shared) {
-		isNewer := s.to != nil && s.to.mode.IsRegular() && s.to.modified.After(s.from.modified)
-		if isNewer && t.project.names(s.path) {
+	for _, s := range candidates {
+		if s.to == nil || !s.to.mode.IsRegular() || !t.project.names(s.path) {
+			continue
+		}
+		if s.from == nil || s.to.modified.After(s.from.modified) {
 			targets[path.Join(t.project.synced, s.path)] = s
 		}
 	}
 	return targets
 }
 
-// arrivingRecipeParts returns the copied files that a recipe may read, although no known rule needs or builds them.
-// A file's name says nothing about that: a script can read its settings from a .csv file, or its prompt from a .md file.
-func (t *timing) arrivingRecipeParts() (paths []string) {
+// rebuiltAtDest returns those of some targets that known rules outdate after the sync, directly or through each other.
+func (t *timing) rebuiltAtDest(targets map[string]*step) map[string]time.Time {
+	now := time.Now()
+	prerequisites := t.plannedTimes()
 	for _, s := range t.changed {
-		if !s.from.isDir() && !t.project.needs(s.path) && !t.project.names(s.path) {
+		if s.renews {
+			prerequisites.add(path.Join(t.project.synced, s.path), now)
+		}
+	}
+	rest := maps.Clone(t.survey().outputs)
+	for file, s := range targets {
+		rest[file] = s.to.modified
+	}
+	rebuilt := map[string]time.Time{}
+	for {
+		next := t.project.targets.NewerPrerequisites(rest, prerequisites)
+		if len(next) == 0 {
+			return rebuilt
+		}
+		for file := range next {
+			delete(rest, file)
+			rebuilt[file] = now
+			prerequisites.add(file, now)
+		}
+	}
+}
+
+// mayBeOutdated reports for each of some targets whether make might rebuild it at the destination, if it had the given time.
+func (t *timing) mayBeOutdated(targets map[string]time.Time) map[string]bool {
+	rules := t.project.targets
+	atSource := rules.NewerPrerequisites(targets, t.sourceTimes())
+	atDest := rules.NewerPrerequisites(targets, t.project.ownChanges())
+	uncertain := rules.Uncertain(maps.Keys(targets))
+	outdated := map[string]bool{}
+	for file := range targets {
+		_, isUncertain := uncertain[file]
+		outdated[file] = isUncertain || !atSource[file].IsZero() || !atDest[file].IsZero()
+	}
+	return outdated
+}
+
+// arrivingChanges returns the files and symlinks that the sync copies or deletes.
+func (t *timing) arrivingChanges() (paths []string) {
+	for _, s := range t.copies {
+		if !s.from.isDir() {
+			paths = append(paths, s.path)
+		}
+	}
+	for _, s := range t.deletions {
+		if !s.to.isDir() {
 			paths = append(paths, s.path)
 		}
 	}
