@@ -177,3 +177,22 @@ func TestAWaitingCommandKeepsTheDefaultsOfItsSubmission(t *testing.T) {
 		t.Errorf("it ran with a grace time of %d s", got)
 	}
 }
+
+func TestAWaitingCommandKeepsTheRevisionOfItsSubmission(t *testing.T) {
+	const offline = "environments: {offline: true}\n"
+	s := newSite(t, "", chips(0, "")+offline, chips(1, "")+offline)
+	mover := s.agentOn("ann", "r1")
+	ann := s.Keeper("ann")
+	env := ann.MakeEnvironment(t)
+	ann.Wheel(env, "", "before", "1.0")
+	release := s.hold("r2", 1)
+	const list = `python -c 'import importlib.util as u; print(*(n for n in ("before", "later") if u.find_spec(n)))'`
+	options := &skerryv1.RunOptions{Npu: 1, EnvironmentId: "science", Background: true, Concurrent: new(true)} // an upload of a wheel waits for other commands
+	first := ann.Start(t, list, options)
+	s.awaitReason(mover, first.Id, "devices on r2")
+	ann.Wheel(env, "", "later", "1.0")
+	second := ann.Start(t, list, options)
+	release()
+	s.wantRun(mover, first, "r2", "before\n")
+	s.wantRun(mover, second, "r2", "before later\n")
+}

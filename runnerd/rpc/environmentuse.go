@@ -24,7 +24,7 @@ func (s *submitter) useEnvironment(ctx context.Context, h http.Header, id string
 	return giveEnvironment(env, rev, l), nil
 }
 
-// environmentHead finds what a call names in a field, as it is now.
+// environmentHead finds what a call names in a field, as it is now, or as it was when a held command was accepted.
 func (s *submitter) environmentHead(ctx context.Context, h http.Header, field, id string) (env envmgr.Environment, rev envmgr.Revision, err error) {
 	if s.environments == nil {
 		return env, rev, unsupported(field, "this runner keeps no environments", "use another runner, or ask the runner's admin (environments.enabled)")
@@ -39,6 +39,9 @@ func (s *submitter) environmentHead(ctx context.Context, h http.Header, field, i
 		}
 	}
 	if env, rev, err = s.environments.Head(ctx, c, id); err == nil {
+		rev, err = s.acceptedRevision(ctx, h, c, rev)
+	}
+	if err == nil {
 		err = rev.CheckHost()
 	}
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/envmgr"
 	"skerry.internal/internal/api/visit"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -44,11 +45,29 @@ func homeDefaults(h http.Header) *skerryv1.CommandSettings {
 	return terms.GetSettings()
 }
 
+// acceptedRevision returns the revision that was the head of an environment when a held command was accepted, or else head.
+func (s *submitter) acceptedRevision(ctx context.Context, h http.Header, c envmgr.Caller, head envmgr.Revision) (envmgr.Revision, error) {
+	terms, err := visit.ReadTerms(h)
+	if err != nil || terms.GetRevision() == "" || terms.GetRevision() == head.ID {
+		return head, err
+	}
+	_, accepted, err := s.environments.Revision(ctx, c, terms.GetRevision())
+	if err != nil && problem.Of(environmentProblem(err)).GetReason() != problem.NotFound {
+		return head, err
+	}
+	if err != nil || accepted.Environment != head.Environment {
+		e := problem.Missing("environmentId", "the environment's revision %s was removed while the command waited", terms.GetRevision())
+		e.Remedy = "repeat the call to use the current revision, or pin a revision before you change its environment many times"
+		return head, e
+	}
+	return accepted, nil
+}
+
 // applyHomeTerms gives a launch the settings that its home has resolved, or refuses it if this runner cannot.
 // The launch must have all its other options.
 func (s *submitter) applyHomeTerms(ctx context.Context, sub submission) error {
 	terms, err := visit.ReadTerms(sub.header)
-	if terms == nil || err != nil {
+	if terms.GetSettings() == nil || err != nil {
 		return err
 	}
 	home, l := terms.GetSettings(), sub.launch

@@ -163,8 +163,10 @@ type Held struct {
 	// It requests memory. Otherwise the field memory is its shm.
 	RequestsMemory bool `protobuf:"varint,28,opt,name=requests_memory,json=requestsMemory,proto3" json:"requests_memory,omitempty"`
 	HasImage       bool `protobuf:"varint,29,opt,name=has_image,json=hasImage,proto3" json:"has_image,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The head of its environment when the request was accepted. Empty if that had none yet.
+	Revision      string `protobuf:"bytes,30,opt,name=revision,proto3" json:"revision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Held) Reset() {
@@ -398,6 +400,13 @@ func (x *Held) GetHasImage() bool {
 		return x.HasImage
 	}
 	return false
+}
+
+func (x *Held) GetRevision() string {
+	if x != nil {
+		return x.Revision
+	}
+	return ""
 }
 
 type HoldExecutionRequest struct {
@@ -1360,7 +1369,7 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\x05shell\x18\x01 \x01(\v2\x1a.skerry.v1.RunShellRequestH\x00R\x05shell\x128\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.skerry.v1.RunCommandRequestH\x00R\acommand\x12/\n" +
 	"\x03job\x18\x03 \x01(\v2\x1b.skerry.v1.SubmitJobRequestH\x00R\x03jobB\t\n" +
-	"\arequest\"\xc2\x06\n" +
+	"\arequest\"\xde\x06\n" +
 	"\x04Held\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
@@ -1394,7 +1403,8 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\agrace_s\x18\x1a \x01(\rR\x06graceS\x12\x10\n" +
 	"\x03shm\x18\x1b \x01(\x04R\x03shm\x12'\n" +
 	"\x0frequests_memory\x18\x1c \x01(\bR\x0erequestsMemory\x12\x1b\n" +
-	"\thas_image\x18\x1d \x01(\bR\bhasImageB\v\n" +
+	"\thas_image\x18\x1d \x01(\bR\bhasImage\x12\x1a\n" +
+	"\brevision\x18\x1e \x01(\tR\brevisionB\v\n" +
 	"\t_defaults\"m\n" +
 	"\x14HoldExecutionRequest\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.skerry.v1.HeldR\x04held\x120\n" +

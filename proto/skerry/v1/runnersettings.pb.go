@@ -481,10 +481,13 @@ func (x *WorkspaceLimits) GetKeepSnapshots() int64 {
 type HomeTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the home runner.
-	Runner   string           `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
+	Runner string `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
+	// Unset if the settings of the runner that starts the command apply.
 	Settings *CommandSettings `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
 	// The entries of the home's SettingsReport.content that the command observes.
-	Content       map[string]string `protobuf:"bytes,3,rep,name=content,proto3" json:"content,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Content map[string]string `protobuf:"bytes,3,rep,name=content,proto3" json:"content,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The revision of its environment. Empty means the head.
+	Revision      string `protobuf:"bytes,4,opt,name=revision,proto3" json:"revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -540,6 +543,13 @@ func (x *HomeTerms) GetContent() map[string]string {
 	return nil
 }
 
+func (x *HomeTerms) GetRevision() string {
+	if x != nil {
+		return x.Revision
+	}
+	return ""
+}
+
 var File_skerry_v1_runnersettings_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnersettings_proto_rawDesc = "" +
@@ -591,11 +601,12 @@ const file_skerry_v1_runnersettings_proto_rawDesc = "" +
 	"\fupload_bytes\x18\x01 \x01(\x03R\vuploadBytes\x12'\n" +
 	"\x0fworkspace_bytes\x18\x02 \x01(\x03R\x0eworkspaceBytes\x12+\n" +
 	"\x11workspace_entries\x18\x03 \x01(\x03R\x10workspaceEntries\x12%\n" +
-	"\x0ekeep_snapshots\x18\x04 \x01(\x03R\rkeepSnapshots\"\xd4\x01\n" +
+	"\x0ekeep_snapshots\x18\x04 \x01(\x03R\rkeepSnapshots\"\xf0\x01\n" +
 	"\tHomeTerms\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.skerry.v1.CommandSettingsR\bsettings\x12;\n" +
-	"\acontent\x18\x03 \x03(\v2!.skerry.v1.HomeTerms.ContentEntryR\acontent\x1a:\n" +
+	"\acontent\x18\x03 \x03(\v2!.skerry.v1.HomeTerms.ContentEntryR\acontent\x12\x1a\n" +
+	"\brevision\x18\x04 \x01(\tR\brevision\x1a:\n" +
 	"\fContentEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"

@@ -9,6 +9,7 @@ import (
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/internal/api/visit"
+	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -44,4 +45,23 @@ func (l launch) addObserved(ctx context.Context, need *skerryv1.Held, opts *sker
 	need.Shm = uint64(l.needs.Shm)
 	need.RequestsMemory = l.needs.Memory > 0
 	need.HasImage = opts.GetImage() != ""
+}
+
+// headOf returns the revision that a command would get if it started now. It returns "" if there is none, or the
+// environment's runner is unreachable. The command then gets the head at its start.
+func (c environmentRouter) headOf(ctx context.Context, id string) string {
+	if id == "" {
+		return ""
+	}
+	to, err := c.routeByID(ctx, ids.Environment, "options.environmentId", id)
+	if err != nil {
+		return ""
+	}
+	res, _ := Forward(ctx, to, &skerryv1.ListEnvironmentsRequest{}, to.Link.Environments.ListEnvironments, Reads)
+	for _, e := range msgOf(res).GetEnvironments() {
+		if e.GetId() == id {
+			return e.GetHead()
+		}
+	}
+	return ""
 }

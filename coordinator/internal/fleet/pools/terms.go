@@ -59,17 +59,20 @@ func likeness(h *skerryv1.Held, work *fit.Work) fit.List {
 	return fit.LikeHome
 }
 
-// terms returns what the workspace's runner needs to treat a command as its home would, or nil if that runner's own settings apply.
+// terms returns what the workspace's runner needs to treat a command as its home would. They are nil for a pool's command.
 func (f *finder) terms(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held) *skerryv1.HomeTerms {
-	if h.GetSettings() == nil {
+	if h.GetSettings() == nil && h.GetRevision() == "" {
 		return nil
 	}
 	work := f.workOf(caller, ws, h)
-	if !homeMayRun(work) {
-		return nil
+	travel := work.Terms != nil && homeMayRun(work)
+	if travel && joinsElsewhere(h, work) {
+		travel = fit.LikeHome.Fits(f.describe(ws, ws.GetRunner()), work)
 	}
-	if joinsElsewhere(h, work) && !fit.LikeHome.Fits(f.describe(ws, ws.GetRunner()), work) {
-		return nil
+	terms := &skerryv1.HomeTerms{}
+	if travel {
+		terms = work.Terms
 	}
-	return work.Terms
+	terms.Revision = h.GetRevision()
+	return terms
 }
