@@ -223,6 +223,12 @@ func (m *Manager) DropReplica(ctx context.Context, id string) error {
 // Adopt makes a workspace that was assigned to this runner what the replica
 // has, and goes on with its history. Adopting again gives it as it is.
 func (m *Manager) Adopt(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest) (*workspace.Workspace, error) {
+	w, _, err := m.AdoptArrived(ctx, req, workspace.Arrival{})
+	return w, err
+}
+
+// AdoptArrived is Adopt for a handover. It also returns the result of Workspace.AdoptArrived.
+func (m *Manager) AdoptArrived(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest, arrival workspace.Arrival) (*workspace.Workspace, string, error) {
 	from := cas.Commit{Seq: req.GetSeq()}
 	var bad [2]error
 	if req.GetTree() != "" {
@@ -230,29 +236,30 @@ func (m *Manager) Adopt(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest
 		from.Digest, bad[1] = cas.ParseDigest(req.GetCommit())
 	}
 	if err := errors.Join(bad[:]...); err != nil {
-		return nil, problem.Invalid("tree", "call through a coordinator", "tree or commit is not a digest")
+		return nil, "", problem.Invalid("tree", "call through a coordinator", "tree or commit is not a digest")
 	}
 	if !from.Tree.IsZero() && req.GetSource().GetRunner() != "" && req.GetSource().GetRunner() != m.cfg.Name {
 		if _, err := m.PullReplica(ctx, &skerryv1.PullReplicaRequest{Workspace: req.GetWorkspace(), Tree: req.GetTree(), Source: req.GetSource()}); err != nil {
-			return nil, err
+			return nil, "", err
 		}
 	}
 	w, err := m.workspaces.Get(ctx, req.GetWorkspace(), req.GetAgent(), req.GetEpoch())
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	ticket, err := w.Requeue()
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	defer ticket.Release()
 	if err := ticket.Wait(ctx); err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	if err := w.Adopt(context.WithoutCancel(ctx), from); err != nil {
-		return nil, err
+	lacks, err := w.AdoptArrived(context.WithoutCancel(ctx), from, arrival)
+	if err != nil {
+		return nil, "", err
 	}
-	return w, m.DropReplica(ctx, req.GetWorkspace()) // the head keeps it now
+	return w, lacks, m.DropReplica(ctx, req.GetWorkspace()) // the head keeps it now
 }
 
 // Wait is how long RunTransfer may be asked to wait.

@@ -176,6 +176,7 @@ func (w *Workspace) Settle(ctx context.Context) error {
 // noteOmitted records the files that the head lacks. They are the detail of a ready
 // workspace, where a coordinator looks before it moves one.
 func (w *Workspace) noteOmitted(ctx context.Context, shot cas.SnapshotResult) {
+	w.plain.Store(shot.TreeStats.Skipped+shot.DroppedTotal+shot.DroppedXattrsTotal == 0)
 	text := ""
 	if first := shot.FirstOmitted; shot.Omitted > 0 {
 		text = fmt.Sprintf("its snapshot lacks %.200q (%s)", first.Path, first.Reason)

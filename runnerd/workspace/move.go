@@ -68,19 +68,25 @@ func (w *Workspace) origin() cas.Commit {
 // lies in the store, and goes on with its history. A zero commit makes it begin
 // empty. The caller holds the lane. Adopting again does nothing.
 func (w *Workspace) Adopt(ctx context.Context, from cas.Commit) error {
+	_, err := w.AdoptArrived(ctx, from, Arrival{})
+	return err
+}
+
+// AdoptArrived is Adopt for a handover. It describes the first thing that the directory had on the old runner and lacks here.
+func (w *Workspace) AdoptArrived(ctx context.Context, from cas.Commit, a Arrival) (lacks string, err error) {
 	if w.Adopted() || from.Tree.IsZero() {
-		return w.endAdoption(ctx)
+		return "", w.endAdoption(ctx)
 	}
 	// Until it is committed nobody takes what lies there for the workspace.
 	w.setState(ctx, skerryv1.WorkspaceRestoring, restoringDetail)
-	if err := w.restoreAll(ctx, from.Tree); err != nil {
-		return noRoom(err)
+	if lacks, err = w.restoreArrived(ctx, from, a); err != nil {
+		return "", noRoom(err)
 	}
 	w.mu.Lock()
 	w.from = from
 	w.mu.Unlock()
-	_, err := w.Commit(context.WithoutCancel(ctx), "adoption:"+from.Digest.String())
-	return err
+	_, err = w.Commit(context.WithoutCancel(ctx), "adoption:"+from.Digest.String())
+	return lacks, err
 }
 
 const restoringDetail = "it is being restored from a replica"

@@ -92,10 +92,11 @@ func (w *Workspace) SetOwner(ctx context.Context, uid, gid int) error {
 	wait, cancel := context.WithTimeoutCause(ctx, ownerWait, ErrOwnerInUse)
 	defer cancel()
 	return w.exclusively(wait, func() error {
+		previous := w.hostOwner()
 		if err := w.manager.owners.save(ctx, w.ID, ownerRecord{UID: uid, GID: gid, Partial: true}); err != nil {
 			return err
 		}
-		if err := errors.Join(instancefs.Everything().Chown(w.Tree(), uid, gid), instancefs.Everything().Chown(w.Home(), uid, gid)); err != nil {
+		if err := errors.Join(w.chownTree(context.WithoutCancel(ctx), previous, w.hostOwner()), instancefs.Everything().Chown(w.Home(), uid, gid)); err != nil {
 			return fmt.Errorf("change the workspace's owner: %w", err)
 		}
 		return w.manager.owners.save(ctx, w.ID, want)

@@ -44,6 +44,8 @@ type Workspace struct {
 	visiting visiting
 	// retrying: RetryCommits is repairing it.
 	retrying atomic.Bool
+	// plain is set if the last snapshot found no extras below the root.
+	plain atomic.Bool
 
 	mu      sync.Mutex
 	tried   chan struct{} // closed and renewed at the end of each Commit

@@ -1586,7 +1586,11 @@ type AdoptWorkspaceRequest struct {
 	// The bundle was salvaged from a damaged copy, and may have no history.
 	Salvaged bool `protobuf:"varint,10,opt,name=salvaged,proto3" json:"salvaged,omitempty"`
 	// Set for a visit, if the home has reported its limits.
-	HomeLimits    *WorkspaceLimits `protobuf:"bytes,11,opt,name=home_limits,json=homeLimits,proto3" json:"home_limits,omitempty"`
+	HomeLimits *WorkspaceLimits `protobuf:"bytes,11,opt,name=home_limits,json=homeLimits,proto3" json:"home_limits,omitempty"`
+	// A visit begins or ends.
+	Visit bool `protobuf:"varint,12,opt,name=visit,proto3" json:"visit,omitempty"`
+	// Fail if the directory would lack anything that it had on the old runner.
+	Exact         bool `protobuf:"varint,13,opt,name=exact,proto3" json:"exact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1698,13 +1702,29 @@ func (x *AdoptWorkspaceRequest) GetHomeLimits() *WorkspaceLimits {
 	return nil
 }
 
+func (x *AdoptWorkspaceRequest) GetVisit() bool {
+	if x != nil {
+		return x.Visit
+	}
+	return false
+}
+
+func (x *AdoptWorkspaceRequest) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
 type AdoptWorkspaceResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace *Workspace             `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	// Ids of the workspace's environments and their revisions.
 	EnvironmentIds []string `protobuf:"bytes,2,rep,name=environment_ids,json=environmentIds,proto3" json:"environment_ids,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The first thing that the directory had on the old runner, and lacks on this one.
+	NotRestored   string `protobuf:"bytes,3,opt,name=not_restored,json=notRestored,proto3" json:"not_restored,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AdoptWorkspaceResponse) Reset() {
@@ -1749,6 +1769,13 @@ func (x *AdoptWorkspaceResponse) GetEnvironmentIds() []string {
 		return x.EnvironmentIds
 	}
 	return nil
+}
+
+func (x *AdoptWorkspaceResponse) GetNotRestored() string {
+	if x != nil {
+		return x.NotRestored
+	}
+	return ""
 }
 
 type FenceWorkspacesRequest struct {
@@ -2270,7 +2297,7 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x05route\x18\x02 \x01(\tR\x05route\"2\n" +
 	"\x12DropReplicaRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\"\x15\n" +
-	"\x13DropReplicaResponse\"\xd8\x02\n" +
+	"\x13DropReplicaResponse\"\x84\x03\n" +
 	"\x15AdoptWorkspaceRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x14\n" +
@@ -2284,10 +2311,13 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\bsalvaged\x18\n" +
 	" \x01(\bR\bsalvaged\x12;\n" +
 	"\vhome_limits\x18\v \x01(\v2\x1a.skerry.v1.WorkspaceLimitsR\n" +
-	"homeLimits\"u\n" +
+	"homeLimits\x12\x14\n" +
+	"\x05visit\x18\f \x01(\bR\x05visit\x12\x14\n" +
+	"\x05exact\x18\r \x01(\bR\x05exact\"\x98\x01\n" +
 	"\x16AdoptWorkspaceResponse\x122\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x14.skerry.v1.WorkspaceR\tworkspace\x12'\n" +
-	"\x0fenvironment_ids\x18\x02 \x03(\tR\x0eenvironmentIds\"B\n" +
+	"\x0fenvironment_ids\x18\x02 \x03(\tR\x0eenvironmentIds\x12!\n" +
+	"\fnot_restored\x18\x03 \x01(\tR\vnotRestored\"B\n" +
 	"\x16FenceWorkspacesRequest\x12(\n" +
 	"\x06fences\x18\x01 \x03(\v2\x10.skerry.v1.FenceR\x06fences\"X\n" +
 	"\x05Fence\x12\x1c\n" +

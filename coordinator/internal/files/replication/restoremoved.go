@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -133,12 +134,12 @@ func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
 		}
 		req.Workspace, req.Agent, req.Epoch = id, ws.GetAgent(), ws.GetEpoch()
 		req.HomeLimits = routing.HomeLimits(r.Links, ws)
-		res, err := l.Transfers.AdoptWorkspace(ctx, connect.NewRequest(req))
+		res, err := r.adopt(ctx, ws, l, req, end.GetHandedOver())
 		if err != nil {
-			return &stepError{l.Name, err}
+			return err
 		}
-		if end.Head = recordable(view, res.Msg.GetWorkspace()); view.Recovers() {
-			moved := slices.DeleteFunc(res.Msg.GetEnvironmentIds(), func(id string) bool { return len(id) > input.MaxDigest })
+		if end.Head = recordable(view, res.GetWorkspace()); view.Recovers() {
+			moved := slices.DeleteFunc(res.GetEnvironmentIds(), func(id string) bool { return len(id) > input.MaxDigest })
 			end.EnvironmentIds = moved[:min(len(moved), maxEnvironmentIDs)]
 		}
 	}
@@ -150,6 +151,21 @@ func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
 		r.releaseFork(ctx, id, from.GetRunner())
 	}
 	return err
+}
+
+// adopt has the new runner restore the directory. A visit begins only if that loses nothing.
+// The return to the home must not fail for that reason, so the agent is notified instead.
+func (r *Restorer) adopt(ctx context.Context, ws *raftlogv1.Workspace, to *links.Link, req *skerryv1.AdoptWorkspaceRequest, handedOver bool) (*skerryv1.AdoptWorkspaceResponse, error) {
+	req.Visit = handedOver && ws.GetRestore().GetVisit()
+	req.Exact = req.GetVisit() && ws.GetVisitHome() != ""
+	res, err := to.Transfers.AdoptWorkspace(ctx, connect.NewRequest(req))
+	if err != nil {
+		return nil, &stepError{to.Name, err}
+	}
+	if lacks := res.Msg.GetNotRestored(); lacks != "" {
+		err = r.reportNotStored(ctx, ws, cmp.Or(req.GetSource().GetRunner(), to.Name), "it has lost "+lacks)
+	}
+	return res.Msg, err
 }
 
 // fromHandover has the old runner stop its writers and offer its final state. It

@@ -77,6 +77,16 @@ func (s *stay) failure(runner string) error {
 	return nil
 }
 
+// failedVisit ends the description of a wait with the first of these runners that is avoided, if any.
+func (s *stay) failedVisit(runners []string) string {
+	for _, name := range runners {
+		if err := s.failure(name); err != nil {
+			return "; it cannot visit " + name + ": " + describeError(err)
+		}
+	}
+	return ""
+}
+
 // hasCopy reports whether the files have been copied ahead to a runner, or are on their way. s may be nil.
 func (s *stay) hasCopy(runner string) bool {
 	return s != nil && (s.copying == runner || !s.copied[runner].IsZero())

@@ -232,6 +232,8 @@ func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e 
 		e.obstacle.text += "; it cannot visit another runner: " + why
 	} else if len(c.unlike) > 0 {
 		e.obstacle.text += fmt.Sprintf("; it cannot visit %s: %s", c.unlike[0].Runner, c.unlike[0].Message)
+	} else if r.Runners != nil {
+		e.obstacle.text += s.failedVisit(c.visits)
 	}
 	if r.Chips > 0 && len(warm) == 0 && len(cold) > 0 && v.chips.Decision(e.GetId()).Position > 0 {
 		v.copyAhead(ctx, ws, s, v.leastBusy(cold))

@@ -2,6 +2,7 @@
 // one tree, so that one grant, one pull and one pin cover it.
 //
 //	environments.json  records of the environments
+//	extras.json        for a handover, what the directory has beyond its tree
 //	head/              the workspace's tree
 //	image/, image1/... for the fork of a recipe, its images
 //	history/           a history tree of the store
@@ -25,10 +26,12 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/envmgr"
 	"skerry.internal/proto/ids"
+	"skerry.internal/runnerd/internal/files/extras"
 )
 
 const (
 	recordsName   = "environments.json"
+	extrasName    = "extras.json"
 	headName      = "head"
 	historyName   = "history"
 	imageName     = "image"
@@ -115,6 +118,38 @@ func (b Bundle) WithImages(ctx context.Context, images []cas.Digest) (cas.Digest
 		entries = append(entries, dir(fmt.Sprint(imageName, i+1), image))
 	}
 	return put(ctx, b.Store, entries)
+}
+
+// WithExtras stores a copy of the bundle that also has the workspace's extras.
+func (b Bundle) WithExtras(ctx context.Context, data []byte) (cas.Digest, error) {
+	root, err := b.Store.ReadDir(ctx, b.Root)
+	if err != nil {
+		return cas.Digest{}, err
+	}
+	file, err := b.Store.PutFile(ctx, bytes.NewReader(data))
+	if err != nil {
+		return cas.Digest{}, err
+	}
+	file.Name = extrasName
+	return put(ctx, b.Store, append(slices.Clone(root.Entries), file))
+}
+
+// Extras returns the workspace's extras, or nil if the bundle has none.
+func (b Bundle) Extras(ctx context.Context) ([]byte, error) {
+	root, err := b.Store.ReadDir(ctx, b.Root)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(root.Entries, func(e cas.Entry) bool { return e.Name == extrasName })
+	if at < 0 {
+		return nil, nil
+	}
+	f, err := b.Store.OpenFile(ctx, root.Entries[at])
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, extras.MaxEncoded))
 }
 
 // Images returns the trees of the bundle's images.

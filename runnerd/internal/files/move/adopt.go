@@ -58,17 +58,31 @@ func (m Mover) adopt(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest) (
 			return nil, err
 		}
 	}
+	var lacks string
 	if req.GetForkOf() != "" {
 		err = m.adoptFork(ctx, w, req)
 	} else {
-		w, err = m.Transfers.Adopt(ctx, &skerryv1.AdoptWorkspaceRequest{Workspace: w.ID, Agent: w.Agent, Epoch: req.GetEpoch(),
-			Tree: req.GetTree(), Commit: req.GetCommit(), Seq: req.GetSeq()})
+		w, lacks, err = m.adoptCommit(ctx, w, req)
 	}
 	if err != nil {
 		return nil, err
 	}
 	envs, err := m.environments(ctx, w)
-	return &skerryv1.AdoptWorkspaceResponse{Workspace: m.Status(ctx, w), EnvironmentIds: idsOf(envs)}, err
+	return &skerryv1.AdoptWorkspaceResponse{Workspace: m.Status(ctx, w), EnvironmentIds: idsOf(envs), NotRestored: lacks}, err
+}
+
+// adoptCommit restores the directory, and describes the first thing that it lacks.
+func (m Mover) adoptCommit(ctx context.Context, w *workspace.Workspace, req *skerryv1.AdoptWorkspaceRequest) (*workspace.Workspace, string, error) {
+	arrival := workspace.Arrival{Visit: req.GetVisit(), Exact: req.GetExact()}
+	root, err := digest("bundle", req.GetBundle())
+	if err == nil && !root.IsZero() && !w.Adopted() {
+		arrival.Extras, err = bundle.Bundle{Store: m.Store, Root: root}.Extras(ctx)
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	return m.Transfers.AdoptArrived(ctx, &skerryv1.AdoptWorkspaceRequest{Workspace: w.ID, Agent: w.Agent, Epoch: req.GetEpoch(),
+		Tree: req.GetTree(), Commit: req.GetCommit(), Seq: req.GetSeq()}, arrival)
 }
 
 // unpack imports the environments and the history of a bundle.

@@ -43,12 +43,31 @@ func (m Mover) offer(ctx context.Context, req *skerryv1.OfferReplicaRequest) (*s
 		return nil, err
 	}
 	if req.GetFinal() {
-		if err := m.Drain(ctx, w); err != nil {
-			return nil, err
-		}
-		commit = w.Head().Commit
+		return m.offerFinal(ctx, w)
 	}
 	return m.offerWorkspace(ctx, w, commit)
+}
+
+// offerFinal ends a workspace's work on this runner, and offers its last commit with the directory's extras.
+func (m Mover) offerFinal(ctx context.Context, w *workspace.Workspace) (*skerryv1.OfferReplicaResponse, error) {
+	if err := m.Drain(ctx, w); err != nil {
+		return nil, err
+	}
+	extras, err := w.Extras(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out, err := m.offerWorkspace(ctx, w, w.Head().Commit)
+	if err != nil || extras == nil {
+		return out, err
+	}
+	root, err := cas.ParseDigest(out.GetBundle())
+	if err != nil {
+		return nil, err
+	}
+	root, err = bundle.Bundle{Store: m.Store, Root: root}.WithExtras(ctx, extras)
+	out.Bundle = root.String()
+	return out, err
 }
 
 // Drain fences a workspace and waits until everything that ran in it is committed.

@@ -1,0 +1,127 @@
+package workspace
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/cas"
+	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/internal/linux/instancefs"
+	"skerry.internal/proto/problem"
+	"skerry.internal/runnerd/internal/files/extras"
+)
+
+// extrasName is the file beside the tree that has the last result of Extras.
+const extrasName = "extras.json"
+
+// Arrival says how a workspace that another runner has handed over is restored.
+type Arrival struct {
+	// Extras is the result of Extras on that runner, or nil.
+	Extras []byte
+	// Visit says that a visit begins or ends, so the restored directory is compared with its snapshot.
+	Visit bool
+	// Exact makes the adoption fail if the directory lacks anything that it had there.
+	Exact bool
+}
+
+// Extras returns what the directory has beyond the head, such as FIFOs and ACLs, for an Arrival.
+// The workspace must be fenced and idle. It returns nil if they are unknown.
+//
+// The result is saved, because a workspace that returns to this runner replaces the directory, and may then ask again.
+func (w *Workspace) Extras(ctx context.Context) ([]byte, error) {
+	commit := w.Head().Commit.String()
+	if saved := w.savedExtras(); saved != nil && saved.Commit == commit {
+		return saved.Encode()
+	}
+	if w.aside.Load() || !w.Shown() {
+		return nil, nil
+	}
+	set, err := extras.Read(ctx, extras.Source{Dir: w.Tree(), Owner: w.hostOwner(), Commit: commit, Plain: w.plain.Load()})
+	if err != nil {
+		return nil, err
+	}
+	data, err := set.Encode()
+	if err != nil {
+		return nil, err
+	}
+	if err := atomicfile.Write(w.extrasFile(), data, 0o600); err != nil { // a full disk must not stop a move
+		w.manager.log.Warn("special files and attributes not saved", "workspace", w.ID, "err", err)
+	}
+	return data, nil
+}
+
+// extrasFile is the same for all epochs of the workspace.
+func (w *Workspace) extrasFile() string { return filepath.Join(w.manager.dir, w.ID, extrasName) }
+
+// savedExtras returns the extras that the directory had when the workspace last left, or nil.
+func (w *Workspace) savedExtras() *extras.Set {
+	data, err := os.ReadFile(w.extrasFile())
+	if err != nil {
+		return nil
+	}
+	set, _ := extras.Decode(data) // a damaged file counts as missing
+	return set
+}
+
+func (w *Workspace) hostOwner() extras.Owner {
+	if uid, gid := w.Owner(); uid >= 0 {
+		return extras.Owner{UID: uid, GID: gid}
+	}
+	return extras.Owner{UID: os.Geteuid(), GID: os.Getegid()}
+}
+
+// restoreArrived restores another runner's commit with its extras. It describes the first thing that the directory lacks.
+func (w *Workspace) restoreArrived(ctx context.Context, from cas.Commit, a Arrival) (lacks string, err error) {
+	if saved := w.savedExtras(); saved != nil {
+		saved.ClearBits(w.Tree())
+	}
+	if err := w.restoreAll(ctx, from.Tree); err != nil {
+		return "", err
+	}
+	lacks = w.applyExtras(from, a.Extras)
+	if lacks == "" && a.Visit {
+		shot, err := w.dir.snapshot(ctx, w.manager.store, w.snapshotOptions(""))
+		if err != nil {
+			return "", err
+		}
+		w.manager.metrics.observe(shot)
+		if lacks, err = extras.Compare(ctx, w.manager.store, from.Tree, shot.Tree); err != nil {
+			return "", err
+		}
+	}
+	if lacks != "" && a.Exact {
+		return "", problem.New(connect.CodeFailedPrecondition, problem.SnapshotIncomplete, "remove that from the workspace, or use a runner with the same kind of file system",
+			"the workspace would lose %s", lacks)
+	}
+	return lacks, nil
+}
+
+func (w *Workspace) applyExtras(from cas.Commit, data []byte) (lacks string) {
+	if data == nil {
+		return ""
+	}
+	set, err := extras.Decode(data)
+	if err != nil {
+		return "its special files and attributes (" + err.Error() + ")"
+	}
+	if set.Commit != from.Digest.String() { // an earlier commit of the bundle's history
+		return ""
+	}
+	return set.Apply(w.Tree(), w.hostOwner())
+}
+
+// chownTree gives the files to another owner. That alone would remove set-id bits, and leave the old owner in ACLs.
+func (w *Workspace) chownTree(ctx context.Context, from, to extras.Owner) error {
+	set, err := extras.Read(ctx, extras.Source{Dir: w.Tree(), Owner: from, Plain: w.plain.Load()})
+	if err != nil {
+		return err
+	}
+	if err := instancefs.Everything().Chown(w.Tree(), to.UID, to.GID); err != nil {
+		return err
+	}
+	set.Apply(w.Tree(), to) // what the set lacks is still in the directory
+	return nil
+}
