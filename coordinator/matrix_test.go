@@ -179,6 +179,7 @@ var matrix = map[string]cell{
 	"InstanceService/ForkInstance":               {body: byInstance, want: problem.NotFound},
 	"InstanceService/GetInstance":                {body: byInstance, want: problem.NotFound},
 	"InstanceService/PauseInstance":              {body: byInstance, want: problem.NotFound},
+	"UIDService/AssignUID":                       {body: `{}`, want: problem.PermissionDenied},
 	"LeaseService/AdmitLease":                    {body: `{}`, want: problem.PermissionDenied},
 	"InstancePlacementService/AwaitPilot":        {body: `{}`, named: `{"runner":"$RUNNER"}`},
 	"InstancePlacementService/ListWaitingStarts": {body: `{}`},

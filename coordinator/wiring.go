@@ -311,6 +311,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewStartQueueServiceHandler(c.turns, opts...))
 	calls.Handle(rpc.NewMemberQueueServiceHandler(orderCopier(c), opts...))
 	calls.Handle(rpc.NewLeaseServiceHandler(instances.Leases{Store: c.node, CheckQuota: c.guard.Check}, opts...))
+	calls.Handle(rpc.NewUIDServiceHandler(runners.UIDs{Store: c.node}, opts...))
 	calls.Handle(rpc.NewNamedVolumeServiceHandler(instances.NamedVolumes{Lister: c.instances.Lister}, opts...))
 	calls.Handle(rpc.NewInstanceFileServiceHandler(c.instances, opts...))
 	calls.Handle(rpc.NewInstanceHistoryServiceHandler(history.NewService(c.history.collector, c.history.replica.Retention.MaxAge), opts...))

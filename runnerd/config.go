@@ -99,7 +99,7 @@ type TLS struct {
 type UIDs struct {
 	// First host UID for agents when the daemon runs as root. Nothing else on the host may use the range.
 	First uint32 `yaml:"first"`
-	// Number of UIDs in the range.
+	// Number of UIDs in the range. The cluster assigns those of the upper half, so give all runners the same range.
 	Count uint32 `yaml:"count"`
 }
 

@@ -77,6 +77,7 @@ func (d *Daemon) openFiles(context.Context) error {
 	if os.Geteuid() == 0 {
 		agents := d.cfg.agents()
 		c.FirstUID, c.UIDs = agents.First, agents.Count
+		c.AgentUID = d.agentUIDs().Of
 	}
 	return d.files.Open(d.runner, &d.disk, c)
 }

@@ -45,7 +45,7 @@ func (d *Daemon) serve(ctx context.Context, token func() (string, error)) error 
 	})()
 	d.awaitDevices(ctx)
 	watchDisk := func(ctx context.Context) { d.disk.Health.Run(ctx, d.instance.MarkDiskTrouble) }
-	return d.cluster.Serve(ctx, token, d.handler, d.host.Health.Run, watchDisk)
+	return d.cluster.Serve(ctx, token, d.handler, d.host.Health.Run, watchDisk, d.reportUIDs)
 }
 
 // stopWork leaves all unfinished work to the next daemon. Changes of environments stop first,

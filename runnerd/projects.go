@@ -48,8 +48,12 @@ func (d *Daemon) hostOwner(ctx context.Context, agent, project string) (*skerryv
 	if uid := d.host.Accounts[project].UID; uid != 0 {
 		return &skerryv1.HostOwner{Uid: uint32(uid)}, nil
 	}
-	uid, err := d.files.AgentUID(ctx, agent)
-	return &skerryv1.HostOwner{Uid: uint32(max(uid, 0)), OfAgent: true, Local: true}, err
+	uids := d.agentUIDs()
+	if uids.Count == 0 {
+		return &skerryv1.HostOwner{OfAgent: true, Local: true}, nil
+	}
+	uid, assigned, err := uids.Of(ctx, agent)
+	return &skerryv1.HostOwner{Uid: uid, OfAgent: true, Local: !assigned}, err
 }
 
 func (p Project) resolve(ctx context.Context, field string, reserved UIDs) (launch.Account, error) {

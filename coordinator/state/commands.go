@@ -83,6 +83,8 @@ var commands = map[protoreflect.Name]command{
 	"move_instance": since(movedInstanceVersion, processor.moveInstance),
 
 	"change_image_names": since(imageNameVersion, processor.changeImageNames),
+
+	"assign_uid": since(uidVersion, processor.assignUID),
 }
 
 // command describes an operation of the Raft log.

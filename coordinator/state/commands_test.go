@@ -183,6 +183,8 @@ func (g generator) asLeader(cmd *raftlogv1.Command) {
 			kept.Id = strings.Replace(op.ChangeRecipe.VersionId, "av_", "av_r", 1)
 			kept.AsRecipe = &raftlogv1.RecipeRecord{Bytes: uint64(g(30)), SharesWith: fmt.Sprint("av_r", g(5))}
 		}
+	case *raftlogv1.Command_AssignUid:
+		op.AssignUid.End += 2 // or most ranges would be empty
 	case *raftlogv1.Command_PutPool:
 		op.PutPool.Spec, _ = proto.Marshal(&skerryv1.PoolSpec{MaxPilots: pick[uint32](g, 2, 1)}) // a valid message
 	case *raftlogv1.Command_ScheduleDeletion:

@@ -146,3 +146,5 @@ func (i numberIndex[T]) FromArgs(args ...any) ([]byte, error) {
 	}
 	return binary.BigEndian.AppendUint32(nil, number), nil
 }
+
+func (i numberIndex[T]) argsOf(record any) []any { return []any{i.get(record.(*T))} }

@@ -32,6 +32,8 @@ const (
 	tableRecords          = "records"
 	tableMovedInstances   = "moved_instances"
 	tableImageNames       = "image_names"
+	tableAgentUIDs        = "agent_uids"
+	tableLocalUIDs        = "local_uids"
 )
 
 // tables has a descriptor for each field of SnapshotRecord, except the header and the
@@ -139,6 +141,13 @@ var tables = []table{
 	{name: tableImageNames, record: "image_name", keep: inSameCluster, indexes: indexes{
 		byID(imageNameScope, (*raftlogv1.ImageName).GetName),
 		some(by(indexImage, (*raftlogv1.ImageName).GetAgent, (*raftlogv1.ImageName).GetImageId)),
+	}},
+	{name: tableAgentUIDs, record: "agent_uid", keep: inSameCluster, indexes: indexes{
+		{Name: indexID, Unique: true, Indexer: numberIndex[raftlogv1.AgentUID]{(*raftlogv1.AgentUID).GetUid}},
+		some(by(indexOwner, (*raftlogv1.AgentUID).GetOwner)),
+	}},
+	{name: tableLocalUIDs, record: "local_uids", keep: inSameCluster, indexes: indexes{
+		{Name: indexID, Unique: true, Indexer: numberIndex[raftlogv1.LocalUIDs]{(*raftlogv1.LocalUIDs).GetFirst}},
 	}},
 }
 

@@ -62,6 +62,8 @@ const (
 	rerunStartVersion = 13
 	// settleVersion lets the runner that a workspace visits become its home.
 	settleVersion = 13
+	// uidVersion gives each agent one host UID on all runners.
+	uidVersion = 13
 )
 
 // CommandVersion is the version of the cluster from which on a command may be

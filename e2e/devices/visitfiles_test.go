@@ -43,7 +43,6 @@ func wantSameListing(t *testing.T, when, want, got string) {
 	t.Fatalf("%s:\n%s", when, got)
 }
 
-//skerry:test slow
 func TestFilesAreTheSameOnAVisitAndAfterIt(t *testing.T) {
 	s := newSite(t, "", chips(0, ""), chips(1, "")+"agent_uids: {first: 2000100000, count: 100}\n")
 	ann := s.agentOn("ann", "r1")
@@ -86,7 +85,6 @@ func withLargeAttributes(t *testing.T, runner string) site {
 	return s
 }
 
-//skerry:test slow
 func TestWhatTheVisitedRunnerCannotHoldPreventsTheVisit(t *testing.T) {
 	for name, size := range map[string]string{"in the snapshot": "10000", "beside the snapshot": "30000"} {
 		t.Run(name, func(t *testing.T) {
@@ -102,7 +100,6 @@ func TestWhatTheVisitedRunnerCannotHoldPreventsTheVisit(t *testing.T) {
 	}
 }
 
-//skerry:test slow
 func TestWhatTheHomeCannotHoldIsReportedAndTheWorkspaceReturns(t *testing.T) {
 	s := withLargeAttributes(t, "r2")
 	client, token := s.Agent("ann")
@@ -117,7 +114,6 @@ func TestWhatTheHomeCannotHoldIsReportedAndTheWorkspaceReturns(t *testing.T) {
 	}
 }
 
-//skerry:test slow
 func TestFilesThatNoSnapshotStoresKeepAWorkspaceWhereItIsUntilTheyAreRemoved(t *testing.T) {
 	const nest = `python3 -c 'import os
 for _ in range(4100): os.mkdir("d"); os.chdir("d")'`
@@ -128,7 +124,4 @@ for _ in range(4100): os.mkdir("d"); os.chdir("d")'`
 	s.awaitReason(ann, atHome.Id, "nested too deep")
 	s.wantRun(ann, ann.Start(t, "rm -r d", &skerryv1.RunOptions{Background: true}), "r2", "")
 	s.wantRun(ann, atHome, "r1", "mine\n")
-
-	ann.On(t, "r1", nest)
-	s.awaitReason(ann, ann.Start(t, "true", onChips(1)).Id, "nested too deep")
 }

@@ -84,5 +84,11 @@ func (m *Manager) ensure(ctx context.Context, id, agent string, epoch uint64) (j
 	if through := m.erasedThrough(id); through > 0 && epoch <= through {
 		return journal.Workspace{}, journal.ErrNotFound
 	}
+	// A new agent's uid comes from the cluster. Ask before load takes mu, and before a record needs it at the next start.
+	if m.cfg.UIDs > 0 {
+		if _, _, err := m.cfg.AgentUID(ctx, agent); err != nil {
+			return journal.Workspace{}, err
+		}
+	}
 	return m.journal.EnsureWorkspace(ctx, id, agent, epoch)
 }

@@ -31,6 +31,8 @@ type Config struct {
 	// FirstUID and UIDs are the range that agents' uids come from. UIDs 0: the
 	// daemon is an ordinary user and everything belongs to it.
 	FirstUID, UIDs uint32
+	// AgentUID returns an agent's uid in that range; see journal.ClusterUIDs. If it is nil, a new agent gets the lowest free one.
+	AgentUID func(ctx context.Context, agent string) (uid uint32, assigned bool, err error)
 	// MaxQueue bounds the writers that wait for one workspace.
 	MaxQueue int
 	// MaxChangedPaths bounds each list of changed paths in a record.
@@ -92,6 +94,12 @@ func NewManager(dir string, store *cas.Store, j *journal.Journal, cfg Config, lo
 	}
 	if cfg.Kind == "" {
 		cfg.Kind = ids.Workspace
+	}
+	if cfg.AgentUID == nil {
+		cfg.AgentUID = func(ctx context.Context, agent string) (uint32, bool, error) {
+			uid, err := j.AgentUID(ctx, agent, cfg.FirstUID, cfg.UIDs)
+			return uid, false, err
+		}
 	}
 	spare, err := newSpare(dir, j, cfg)
 	if err != nil {
@@ -179,7 +187,7 @@ func (m *Manager) load(ctx context.Context, r journal.Workspace) (*Workspace, er
 	}
 	uid := -1
 	if m.cfg.UIDs > 0 {
-		own, err := m.journal.AgentUID(ctx, r.Agent, m.cfg.FirstUID, m.cfg.UIDs)
+		own, _, err := m.cfg.AgentUID(ctx, r.Agent)
 		if err == nil {
 			err = m.owners.load(ctx, r.ID)
 		}

@@ -55,7 +55,7 @@ func (g *Group) AgentUID(ctx context.Context, agent string) (int, error) {
 	if g.Config.UIDs == 0 {
 		return -1, nil
 	}
-	uid, err := g.disk.Journal.AgentUID(ctx, agent, g.Config.FirstUID, g.Config.UIDs)
+	uid, _, err := g.Config.AgentUID(ctx, agent)
 	return int(uid), err
 }
 

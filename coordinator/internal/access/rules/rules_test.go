@@ -50,6 +50,7 @@ var expected = map[access]string{
 	{"coordinator", "", false}:         `ReportDaemon`,
 	{"open", "", false}:                `AnnounceMember Join Renew`,
 	{"runner", "", true}:               `AdmitLease Fetch`,
+	{"runner", "", false}:              `AssignUID`,
 }
 
 func TestRulesGrantTheExpectedAccess(t *testing.T) {

@@ -96,6 +96,7 @@ type Command struct {
 	//	*Command_AdvanceRerun
 	//	*Command_SettleRerun
 	//	*Command_ForgetRerun
+	//	*Command_AssignUid
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -708,6 +709,15 @@ func (x *Command) GetForgetRerun() *ForgetRerun {
 	return nil
 }
 
+func (x *Command) GetAssignUid() *AssignUID {
+	if x != nil {
+		if x, ok := x.Op.(*Command_AssignUid); ok {
+			return x.AssignUid
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -956,6 +966,10 @@ type Command_ForgetRerun struct {
 	ForgetRerun *ForgetRerun `protobuf:"bytes,285,opt,name=forget_rerun,json=forgetRerun,proto3,oneof"`
 }
 
+type Command_AssignUid struct {
+	AssignUid *AssignUID `protobuf:"bytes,290,opt,name=assign_uid,json=assignUid,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Op() {}
 
 func (*Command_RegisterRunner) isCommand_Op() {}
@@ -1077,6 +1091,8 @@ func (*Command_AdvanceRerun) isCommand_Op() {}
 func (*Command_SettleRerun) isCommand_Op() {}
 
 func (*Command_ForgetRerun) isCommand_Op() {}
+
+func (*Command_AssignUid) isCommand_Op() {}
 
 // PutMember stores what a coordinator announced of itself.
 type PutMember struct {
@@ -8379,6 +8395,8 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Deletion
 	//	*SnapshotRecord_MovedInstance
 	//	*SnapshotRecord_ImageName
+	//	*SnapshotRecord_AgentUid
+	//	*SnapshotRecord_LocalUids
 	Record        isSnapshotRecord_Record `protobuf_oneof:"record"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8646,6 +8664,24 @@ func (x *SnapshotRecord) GetImageName() *ImageName {
 	return nil
 }
 
+func (x *SnapshotRecord) GetAgentUid() *AgentUID {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_AgentUid); ok {
+			return x.AgentUid
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotRecord) GetLocalUids() *LocalUIDs {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_LocalUids); ok {
+			return x.LocalUids
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Record interface {
 	isSnapshotRecord_Record()
 }
@@ -8750,6 +8786,14 @@ type SnapshotRecord_ImageName struct {
 	ImageName *ImageName `protobuf:"bytes,281,opt,name=image_name,json=imageName,proto3,oneof"`
 }
 
+type SnapshotRecord_AgentUid struct {
+	AgentUid *AgentUID `protobuf:"bytes,290,opt,name=agent_uid,json=agentUid,proto3,oneof"`
+}
+
+type SnapshotRecord_LocalUids struct {
+	LocalUids *LocalUIDs `protobuf:"bytes,291,opt,name=local_uids,json=localUids,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Runner) isSnapshotRecord_Record() {}
@@ -8799,6 +8843,10 @@ func (*SnapshotRecord_Deletion) isSnapshotRecord_Record() {}
 func (*SnapshotRecord_MovedInstance) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_ImageName) isSnapshotRecord_Record() {}
+
+func (*SnapshotRecord_AgentUid) isSnapshotRecord_Record() {}
+
+func (*SnapshotRecord_LocalUids) isSnapshotRecord_Record() {}
 
 type SnapshotHeader struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -9695,11 +9743,195 @@ func (x *Holding) GetGroupHashes() []uint64 {
 	return nil
 }
 
+// AssignUID is a skerry.v1.AssignUIDRequest. Since version 13.
+type AssignUID struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Agent          string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	First          uint32                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	End            uint32                 `protobuf:"varint,3,opt,name=end,proto3" json:"end,omitempty"`
+	LocalEnd       uint32                 `protobuf:"varint,4,opt,name=local_end,json=localEnd,proto3" json:"local_end,omitempty"`
+	LowestAssigned uint32                 `protobuf:"varint,5,opt,name=lowest_assigned,json=lowestAssigned,proto3" json:"lowest_assigned,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *AssignUID) Reset() {
+	*x = AssignUID{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[101]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AssignUID) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AssignUID) ProtoMessage() {}
+
+func (x *AssignUID) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[101]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AssignUID.ProtoReflect.Descriptor instead.
+func (*AssignUID) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{101}
+}
+
+func (x *AssignUID) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *AssignUID) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *AssignUID) GetEnd() uint32 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *AssignUID) GetLocalEnd() uint32 {
+	if x != nil {
+		return x.LocalEnd
+	}
+	return 0
+}
+
+func (x *AssignUID) GetLowestAssigned() uint32 {
+	if x != nil {
+		return x.LowestAssigned
+	}
+	return 0
+}
+
+// AgentUID is a host UID that the cluster has assigned. It is never removed. Since version 13.
+type AgentUID struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Uid   uint32                 `protobuf:"varint,1,opt,name=uid,proto3" json:"uid,omitempty"`
+	// A hash of the agent's name, which must not outlast a purge. Empty if the agent is unknown.
+	Owner         string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AgentUID) Reset() {
+	*x = AgentUID{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[102]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AgentUID) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AgentUID) ProtoMessage() {}
+
+func (x *AgentUID) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[102]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AgentUID.ProtoReflect.Descriptor instead.
+func (*AgentUID) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{102}
+}
+
+func (x *AgentUID) GetUid() uint32 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *AgentUID) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+// LocalUIDs are the UIDs [first, end), which runners give out themselves. Since version 13.
+type LocalUIDs struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint32                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	End           uint32                 `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LocalUIDs) Reset() {
+	*x = LocalUIDs{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[103]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LocalUIDs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LocalUIDs) ProtoMessage() {}
+
+func (x *LocalUIDs) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[103]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LocalUIDs.ProtoReflect.Descriptor instead.
+func (*LocalUIDs) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{103}
+}
+
+func (x *LocalUIDs) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *LocalUIDs) GetEnd() uint32 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
 var File_skerry_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xca#\n" +
+	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a$\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1d\n" +
@@ -9777,7 +10009,9 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x12change_image_names\x18\x99\x02 \x01(\v2#.skerry.raftlog.v1.ChangeImageNamesH\x00R\x10changeImageNames\x12G\n" +
 	"\radvance_rerun\x18\x9a\x02 \x01(\v2\x1f.skerry.raftlog.v1.AdvanceRerunH\x00R\fadvanceRerun\x12D\n" +
 	"\fsettle_rerun\x18\x9c\x02 \x01(\v2\x1e.skerry.raftlog.v1.SettleRerunH\x00R\vsettleRerun\x12D\n" +
-	"\fforget_rerun\x18\x9d\x02 \x01(\v2\x1e.skerry.raftlog.v1.ForgetRerunH\x00R\vforgetRerunB\x04\n" +
+	"\fforget_rerun\x18\x9d\x02 \x01(\v2\x1e.skerry.raftlog.v1.ForgetRerunH\x00R\vforgetRerun\x12>\n" +
+	"\n" +
+	"assign_uid\x18\xa2\x02 \x01(\v2\x1c.skerry.raftlog.v1.AssignUIDH\x00R\tassignUidB\x04\n" +
 	"\x02opB\n" +
 	"\n" +
 	"\b_lineage\">\n" +
@@ -10393,7 +10627,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bexpected\x18\x04 \x01(\tR\bexpected\"B\n" +
 	"\fHeadsUpdated\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\rR\achanged\x12\x18\n" +
-	"\aignored\x18\x02 \x01(\rR\aignored\"\xe8\v\n" +
+	"\aignored\x18\x02 \x01(\rR\aignored\"\xe5\f\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.skerry.raftlog.v1.SnapshotHeaderH\x00R\x06header\x123\n" +
 	"\x06runner\x18\x02 \x01(\v2\x19.skerry.raftlog.v1.RunnerH\x00R\x06runner\x120\n" +
@@ -10424,7 +10658,10 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bdeletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\bdeletion\x12J\n" +
 	"\x0emoved_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\rmovedInstance\x12>\n" +
 	"\n" +
-	"image_name\x18\x99\x02 \x01(\v2\x1c.skerry.raftlog.v1.ImageNameH\x00R\timageNameB\b\n" +
+	"image_name\x18\x99\x02 \x01(\v2\x1c.skerry.raftlog.v1.ImageNameH\x00R\timageName\x12;\n" +
+	"\tagent_uid\x18\xa2\x02 \x01(\v2\x1b.skerry.raftlog.v1.AgentUIDH\x00R\bagentUid\x12>\n" +
+	"\n" +
+	"local_uids\x18\xa3\x02 \x01(\v2\x1c.skerry.raftlog.v1.LocalUIDsH\x00R\tlocalUidsB\b\n" +
 	"\x06record\"\xd1\x02\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
@@ -10501,7 +10738,19 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\avolumes\x18\x06 \x01(\rR\avolumes\x12!\n" +
 	"\fvolume_names\x18\a \x03(\tR\vvolumeNames\x12!\n" +
 	"\fgroups_known\x18\b \x01(\bR\vgroupsKnown\x12!\n" +
-	"\fgroup_hashes\x18\t \x03(\x06R\vgroupHashesB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
+	"\fgroup_hashes\x18\t \x03(\x06R\vgroupHashes\"\x8f\x01\n" +
+	"\tAssignUID\x12\x14\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\rR\x05first\x12\x10\n" +
+	"\x03end\x18\x03 \x01(\rR\x03end\x12\x1b\n" +
+	"\tlocal_end\x18\x04 \x01(\rR\blocalEnd\x12'\n" +
+	"\x0flowest_assigned\x18\x05 \x01(\rR\x0elowestAssigned\"2\n" +
+	"\bAgentUID\x12\x10\n" +
+	"\x03uid\x18\x01 \x01(\rR\x03uid\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\"3\n" +
+	"\tLocalUIDs\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\rR\x05first\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\rR\x03endB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
 
 var (
 	file_skerry_raftlog_v1_raftlog_proto_rawDescOnce sync.Once
@@ -10515,7 +10764,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 106)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 109)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -10618,15 +10867,18 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*ChangeImageNames)(nil),      // 98: skerry.raftlog.v1.ChangeImageNames
 	(*Holdings)(nil),              // 99: skerry.raftlog.v1.Holdings
 	(*Holding)(nil),               // 100: skerry.raftlog.v1.Holding
-	nil,                           // 101: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 102: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	nil,                           // 103: skerry.raftlog.v1.Rerun.UnfixedEntry
-	nil,                           // 104: skerry.raftlog.v1.Runner.LabelsEntry
-	nil,                           // 105: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	(*timestamppb.Timestamp)(nil), // 106: google.protobuf.Timestamp
+	(*AssignUID)(nil),             // 101: skerry.raftlog.v1.AssignUID
+	(*AgentUID)(nil),              // 102: skerry.raftlog.v1.AgentUID
+	(*LocalUIDs)(nil),             // 103: skerry.raftlog.v1.LocalUIDs
+	nil,                           // 104: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 105: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	nil,                           // 106: skerry.raftlog.v1.Rerun.UnfixedEntry
+	nil,                           // 107: skerry.raftlog.v1.Runner.LabelsEntry
+	nil,                           // 108: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	(*timestamppb.Timestamp)(nil), // 109: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	106, // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	109, // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
@@ -10688,159 +10940,162 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	48,  // 59: skerry.raftlog.v1.Command.advance_rerun:type_name -> skerry.raftlog.v1.AdvanceRerun
 	49,  // 60: skerry.raftlog.v1.Command.settle_rerun:type_name -> skerry.raftlog.v1.SettleRerun
 	50,  // 61: skerry.raftlog.v1.Command.forget_rerun:type_name -> skerry.raftlog.v1.ForgetRerun
-	4,   // 62: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	106, // 63: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	106, // 64: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	101, // 65: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	99,  // 66: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
-	74,  // 67: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 68: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	57,  // 69: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	57,  // 70: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	59,  // 71: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	60,  // 72: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	74,  // 73: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	106, // 74: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	19,  // 75: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
-	75,  // 76: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
-	102, // 77: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	54,  // 78: skerry.raftlog.v1.ForkAgent.rerun:type_name -> skerry.raftlog.v1.Rerun
-	64,  // 79: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	71,  // 80: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	30,  // 81: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	80,  // 82: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	82,  // 83: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	79,  // 84: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	77,  // 85: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	77,  // 86: skerry.raftlog.v1.ReassignWorkspace.backup:type_name -> skerry.raftlog.v1.Replica
-	12,  // 87: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 88: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	42,  // 89: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	77,  // 90: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	52,  // 91: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	52,  // 92: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
-	106, // 93: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	106, // 94: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	53,  // 95: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
-	103, // 96: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
-	54,  // 97: skerry.raftlog.v1.RefusedRerun.rerun:type_name -> skerry.raftlog.v1.Rerun
-	57,  // 98: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	106, // 99: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	106, // 100: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	106, // 101: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	106, // 102: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	106, // 103: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	106, // 104: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	106, // 105: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	106, // 106: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	104, // 107: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	106, // 108: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	64,  // 109: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	99,  // 110: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
-	63,  // 111: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
-	106, // 112: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	106, // 113: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	106, // 114: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	66,  // 115: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
-	106, // 116: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	106, // 117: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	105, // 118: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	54,  // 119: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
-	55,  // 120: skerry.raftlog.v1.Agent.refused_reruns:type_name -> skerry.raftlog.v1.RefusedRerun
-	67,  // 121: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
-	106, // 122: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
-	69,  // 123: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
-	106, // 124: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	106, // 125: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	106, // 126: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	106, // 127: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	106, // 128: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	106, // 129: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 130: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	106, // 131: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	77,  // 132: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	77,  // 133: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	76,  // 134: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	77,  // 135: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	77,  // 136: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	106, // 137: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	106, // 138: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	106, // 139: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	81,  // 140: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	82,  // 141: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	106, // 142: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	106, // 143: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	106, // 144: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	106, // 145: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	87,  // 146: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	61,  // 147: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	74,  // 148: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	75,  // 149: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	90,  // 150: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	88,  // 151: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 152: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	60,  // 153: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	58,  // 154: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	59,  // 155: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	65,  // 156: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	71,  // 157: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	86,  // 158: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	80,  // 159: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	78,  // 160: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	85,  // 161: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	51,  // 162: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	68,  // 163: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
-	51,  // 164: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	52,  // 165: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	90,  // 166: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	61,  // 167: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	65,  // 168: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	74,  // 169: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	75,  // 170: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	83,  // 171: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 172: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	60,  // 173: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	58,  // 174: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	59,  // 175: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	71,  // 176: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	72,  // 177: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	73,  // 178: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	80,  // 179: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	78,  // 180: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	51,  // 181: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	52,  // 182: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	56,  // 183: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	63,  // 184: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
-	91,  // 185: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
-	93,  // 186: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
-	94,  // 187: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
-	68,  // 188: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
-	96,  // 189: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
-	97,  // 190: skerry.raftlog.v1.SnapshotRecord.image_name:type_name -> skerry.raftlog.v1.ImageName
-	79,  // 191: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	106, // 192: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
-	106, // 193: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
-	106, // 194: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
-	106, // 195: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
-	91,  // 196: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
-	94,  // 197: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
-	106, // 198: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
-	106, // 199: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
-	94,  // 200: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
-	59,  // 201: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
-	95,  // 202: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
-	106, // 203: skerry.raftlog.v1.ImageName.changed:type_name -> google.protobuf.Timestamp
-	106, // 204: skerry.raftlog.v1.ImageName.imports_until:type_name -> google.protobuf.Timestamp
-	97,  // 205: skerry.raftlog.v1.ChangeImageNames.given:type_name -> skerry.raftlog.v1.ImageName
-	97,  // 206: skerry.raftlog.v1.ChangeImageNames.deleted:type_name -> skerry.raftlog.v1.ImageName
-	97,  // 207: skerry.raftlog.v1.ChangeImageNames.imported:type_name -> skerry.raftlog.v1.ImageName
-	97,  // 208: skerry.raftlog.v1.ChangeImageNames.expired:type_name -> skerry.raftlog.v1.ImageName
-	100, // 209: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
-	210, // [210:210] is the sub-list for method output_type
-	210, // [210:210] is the sub-list for method input_type
-	210, // [210:210] is the sub-list for extension type_name
-	210, // [210:210] is the sub-list for extension extendee
-	0,   // [0:210] is the sub-list for field type_name
+	101, // 62: skerry.raftlog.v1.Command.assign_uid:type_name -> skerry.raftlog.v1.AssignUID
+	4,   // 63: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
+	109, // 64: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	109, // 65: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	104, // 66: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	99,  // 67: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
+	74,  // 68: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	12,  // 69: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	57,  // 70: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	57,  // 71: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	59,  // 72: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	60,  // 73: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	74,  // 74: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	109, // 75: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	19,  // 76: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
+	75,  // 77: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
+	105, // 78: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	54,  // 79: skerry.raftlog.v1.ForkAgent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	64,  // 80: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	71,  // 81: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	30,  // 82: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	80,  // 83: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	82,  // 84: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	79,  // 85: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	77,  // 86: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	77,  // 87: skerry.raftlog.v1.ReassignWorkspace.backup:type_name -> skerry.raftlog.v1.Replica
+	12,  // 88: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 89: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	42,  // 90: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	77,  // 91: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	52,  // 92: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	52,  // 93: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
+	109, // 94: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	109, // 95: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	53,  // 96: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
+	106, // 97: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
+	54,  // 98: skerry.raftlog.v1.RefusedRerun.rerun:type_name -> skerry.raftlog.v1.Rerun
+	57,  // 99: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	109, // 100: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	109, // 101: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	109, // 102: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	109, // 103: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	109, // 104: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	109, // 105: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	109, // 106: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	109, // 107: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	107, // 108: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	109, // 109: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	64,  // 110: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	99,  // 111: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
+	63,  // 112: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
+	109, // 113: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	109, // 114: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	109, // 115: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	66,  // 116: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
+	109, // 117: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	109, // 118: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	108, // 119: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	54,  // 120: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	55,  // 121: skerry.raftlog.v1.Agent.refused_reruns:type_name -> skerry.raftlog.v1.RefusedRerun
+	67,  // 122: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
+	109, // 123: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
+	69,  // 124: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
+	109, // 125: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	109, // 126: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	109, // 127: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	109, // 128: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	109, // 129: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	109, // 130: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 131: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	109, // 132: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	77,  // 133: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	77,  // 134: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	76,  // 135: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	77,  // 136: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	77,  // 137: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	109, // 138: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	109, // 139: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	109, // 140: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	81,  // 141: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	82,  // 142: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	109, // 143: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	109, // 144: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	109, // 145: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	109, // 146: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	87,  // 147: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	61,  // 148: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	74,  // 149: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	75,  // 150: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	90,  // 151: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	88,  // 152: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 153: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	60,  // 154: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	58,  // 155: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	59,  // 156: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	65,  // 157: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	71,  // 158: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	86,  // 159: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	80,  // 160: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	78,  // 161: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	85,  // 162: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	51,  // 163: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	68,  // 164: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
+	51,  // 165: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	52,  // 166: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	90,  // 167: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	61,  // 168: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	65,  // 169: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	74,  // 170: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	75,  // 171: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	83,  // 172: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 173: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	60,  // 174: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	58,  // 175: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	59,  // 176: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	71,  // 177: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	72,  // 178: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	73,  // 179: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	80,  // 180: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	78,  // 181: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	51,  // 182: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	52,  // 183: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	56,  // 184: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	63,  // 185: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
+	91,  // 186: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	93,  // 187: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
+	94,  // 188: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
+	68,  // 189: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
+	96,  // 190: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	97,  // 191: skerry.raftlog.v1.SnapshotRecord.image_name:type_name -> skerry.raftlog.v1.ImageName
+	102, // 192: skerry.raftlog.v1.SnapshotRecord.agent_uid:type_name -> skerry.raftlog.v1.AgentUID
+	103, // 193: skerry.raftlog.v1.SnapshotRecord.local_uids:type_name -> skerry.raftlog.v1.LocalUIDs
+	79,  // 194: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	109, // 195: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
+	109, // 196: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
+	109, // 197: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
+	109, // 198: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
+	91,  // 199: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
+	94,  // 200: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
+	109, // 201: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
+	109, // 202: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
+	94,  // 203: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
+	59,  // 204: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
+	95,  // 205: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
+	109, // 206: skerry.raftlog.v1.ImageName.changed:type_name -> google.protobuf.Timestamp
+	109, // 207: skerry.raftlog.v1.ImageName.imports_until:type_name -> google.protobuf.Timestamp
+	97,  // 208: skerry.raftlog.v1.ChangeImageNames.given:type_name -> skerry.raftlog.v1.ImageName
+	97,  // 209: skerry.raftlog.v1.ChangeImageNames.deleted:type_name -> skerry.raftlog.v1.ImageName
+	97,  // 210: skerry.raftlog.v1.ChangeImageNames.imported:type_name -> skerry.raftlog.v1.ImageName
+	97,  // 211: skerry.raftlog.v1.ChangeImageNames.expired:type_name -> skerry.raftlog.v1.ImageName
+	100, // 212: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
+	213, // [213:213] is the sub-list for method output_type
+	213, // [213:213] is the sub-list for method input_type
+	213, // [213:213] is the sub-list for extension type_name
+	213, // [213:213] is the sub-list for extension extendee
+	0,   // [0:213] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -10910,6 +11165,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_AdvanceRerun)(nil),
 		(*Command_SettleRerun)(nil),
 		(*Command_ForgetRerun)(nil),
+		(*Command_AssignUid)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[7].OneofWrappers = []any{}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[47].OneofWrappers = []any{
@@ -10966,6 +11222,8 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_Deletion)(nil),
 		(*SnapshotRecord_MovedInstance)(nil),
 		(*SnapshotRecord_ImageName)(nil),
+		(*SnapshotRecord_AgentUid)(nil),
+		(*SnapshotRecord_LocalUids)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[92].OneofWrappers = []any{}
 	type x struct{}
@@ -10974,7 +11232,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   106,
+			NumMessages:   109,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
