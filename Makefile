@@ -179,7 +179,7 @@ quick: $(if $(DRY),build-testrun,build-tests bin/tools/golangci-lint) ## Lint an
 	@GOFLAGS="$$(go env GOFLAGS) -trimpath" $(RUN_SAMPLE) -plan quick $(CHANGE) -lint deploy/scripts/lint-files.sh ./...
 
 # The suite NAME is the target test-NAME.
-LONG_SUITES := install wheel hosts fresh sample load cold restarted newest harness humaneval services docker docker-tools campaign slurm slurm-vm kubernetes stack model vm old-kernel density nfs packages site-calls site
+LONG_SUITES := install wheel hosts fresh sample load cold restarted away newest harness humaneval services docker docker-tools campaign slurm slurm-vm kubernetes stack model vm old-kernel density nfs packages site-calls site
 RELEASE_STEPS := check-generated lint compat cross test test-all race $(addprefix test-,$(LONG_SUITES))
 SUITES := $(LONG_SUITES) slow tools podman
 UNKNOWN_SUITES = $(filter-out $(SUITES),$(SUITE))
@@ -200,6 +200,9 @@ test-cold: #: Run the end-to-end tests with every image loaded on demand over a 
 
 test-restarted: #: Run the end-to-end tests with daemons that restart between calls (as root)
 	@$(MAKE) --no-print-directory test CONDITION=restarted
+
+test-away: #: Run the end-to-end tests with every command on a visit to another runner (as root)
+	@$(MAKE) --no-print-directory test CONDITION=away PACKAGES='./e2e/conditions ./e2e/executions ./e2e/tools'
 
 test-fresh: #: Run make demo and make test on a minimal Debian system with empty Go caches (as root)
 	@deploy/scripts/setup.sh fresh

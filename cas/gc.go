@@ -17,6 +17,8 @@ type GCOptions struct {
 	// Keep is how many of a head's latest commits stay; nil, or an answer of
 	// 0 or less, keeps all of them.
 	Keep func(head string) int
+	// Uncounted reports whether a commit stays without counting toward Keep. It may be nil.
+	Uncounted func(Commit) bool
 	// NoGrace also collects what was written since the last collection and
 	// empties the trash at once. Objects put without a snapshot, a lease or a
 	// pin may go, so it is for a store that only snapshots write to.
@@ -185,7 +187,7 @@ func (g *collection) markRoots(kept []freshTouch) error {
 		if g.opt.Keep != nil {
 			keep = max(0, g.opt.Keep(h.Name))
 		}
-		cut, err := g.marker.history(h.Commit, keep, was)
+		cut, err := g.marker.history(h.Commit, keep, g.opt.Uncounted, was)
 		if err != nil {
 			return fmt.Errorf("head %q: %w", h.Name, err)
 		}

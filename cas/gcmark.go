@@ -175,9 +175,9 @@ func (x *Entry) named(push func(Digest, role)) {
 
 // history marks up to keep commits of a head, all if keep is 0, and returns
 // the last one when its parent is left out.
-func (m *marker) history(d Digest, keep int, shallow map[Digest]bool) (cut Digest, err error) {
+func (m *marker) history(d Digest, keep int, uncounted func(Commit) bool, shallow map[Digest]bool) (cut Digest, err error) {
 	var child Digest
-	for n := 1; !d.IsZero(); n++ {
+	for n := 0; !d.IsZero(); {
 		c, err := m.store.readCommit(d)
 		if errors.Is(err, ErrNotFound) {
 			m.lacks(d, roleCommit)
@@ -189,7 +189,11 @@ func (m *marker) history(d Digest, keep int, shallow map[Digest]bool) (cut Diges
 		if err != nil {
 			return Digest{}, fmt.Errorf("commit %s: %w", d, err)
 		}
-		if !c.Parent.IsZero() && (n == keep || shallow[d]) {
+		if uncounted == nil || !uncounted(c) {
+			n++
+		}
+		enough := keep > 0 && n == keep
+		if !c.Parent.IsZero() && (enough || shallow[d]) {
 			return d, nil
 		}
 		child, d = d, c.Parent

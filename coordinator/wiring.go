@@ -142,7 +142,7 @@ func (c *Coordinator) wireCluster() {
 func (c *Coordinator) wireRunners() {
 	c.seen = &inbox.Seen{}
 	c.history = newHistory(c)
-	c.placer = &routing.Placer{Store: c.node, Links: c.links, Policy: c.cfg.Placement.Policy}
+	c.placer = &routing.Placer{Store: c.node, Links: c.links, Policy: c.cfg.Placement.Policy, TestVisits: scheduler.TestVisitsFromEnv(c.logger)}
 	c.router = &routing.Router{Store: c.node, Links: c.links, Placer: c.placer}
 	c.grants = &transfer.Grants{Store: c.node, Links: c.links, Logger: c.logger}
 	c.director = &transfer.Director{Store: c.node, Links: c.links, Grants: c.grants, Logger: c.logger, Started: make(chan struct{}, 1)}
@@ -190,7 +190,7 @@ func (c *Coordinator) wireRunners() {
 	c.reruns = recipes.NewReruns(c.node, c.commands, c.artifacts.Recipes, c.guard.Check, c.logger)
 	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.executions, Logger: c.logger}
 	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger, CancelHeld: c.pools.Executions.CancelAgents}
-	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect}
+	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect, Holds: c.pools.Executions.Holds}
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Events: &c.events, Completions: c.completions, Grants: c.grants, Heads: c.heads,
 		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Holdings: c.holdings, Refuse: c.observer.Refuser(), Logger: c.logger,
 		Version: c.version, Grace: c.cfg.RunnerGrace.D(), Images: images.Watcher{Index: c.locator.Index, Supplier: c.locator.Supplier}, Connecting: c.turns.Connecting}

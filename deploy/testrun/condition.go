@@ -44,6 +44,14 @@ func (t *testCase) runsUnder(name string) bool {
 	return isEndToEnd(t) && !slices.Contains(t.exemptions, name)
 }
 
+// awayPackages are those that pass whole under the condition away. Most others test what happens on a particular runner.
+var awayPackages = []string{conditionTests, "e2e/executions", "e2e/tools"}
+
+// concerns reports whether CI may run a test under a condition.
+func concerns(name string, t *testCase) bool {
+	return name != condition.Away || slices.Contains(awayPackages, t.pkg.path)
+}
+
 // tally counts what a condition has done in one run. Subtests count toward their test, and a skipped test does not count.
 type tally struct {
 	condition string
@@ -141,7 +149,7 @@ const conditionTests = "e2e/conditions"
 // addUnder selects tests until one does not fit. An exempt test costs nothing, and is selected to be counted.
 func (p *plan) addUnder(name string, limit time.Duration, tests []*testCase) {
 	for _, t := range tests {
-		if slices.Contains(p.under[name], t) {
+		if slices.Contains(p.under[name], t) || !concerns(name, t) {
 			continue
 		}
 		if t.runsUnder(name) {

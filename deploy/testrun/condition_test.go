@@ -56,7 +56,7 @@ func TestRunsUnderAConditionCountAndVerifyItsEffect(t *testing.T) {
 
 func TestBadConditionsAreRefused(t *testing.T) {
 	all := enterModule(t, map[string]string{"e2e/x/a_test.go": declare("Main exempt=cold: no image", "A"), "store/a_test.go": declare("Unit")})
-	for name, want := range map[string]string{"warm": `unknown condition "warm"; use one of cold, restarted`, "cold": "exempt, or are not end-to-end"} {
+	for name, want := range map[string]string{"warm": `unknown condition "warm"; use one of cold, restarted, away`, "cold": "exempt, or are not end-to-end"} {
 		_, _, err := options{condition: name}.jobsFor(testsOf(all, func(*testCase) bool { return true }), newCoverage())
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %q", name, err, want)
@@ -92,8 +92,10 @@ func TestCIRunsChangedTestsAndAShareUnderEachCondition(t *testing.T) {
 	for _, name := range condition.All {
 		for _, test := range testsOf(all, func(*testCase) bool { return true }) {
 			got := ran[name+" "+test.name]
-			always := test.name == "TestChanged" || test.name == "TestEffect"
-			never := test.name == "TestUnit" || test.name == "TestExempt" && name == condition.Cold
+			unlisted := name == condition.Away && test.pkg.path == "e2e/x"
+			exempt := name == condition.Cold && test.name == "TestExempt"
+			never := test.name == "TestUnit" || unlisted || exempt
+			always := !never && (test.name == "TestChanged" || test.name == "TestEffect")
 			if always != (got == rounds) || never != (got == 0) {
 				t.Errorf("%s ran under %s in %d of %d rounds", test.name, name, got, rounds)
 			}

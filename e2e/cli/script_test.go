@@ -47,6 +47,12 @@ func TestScriptsWithShortTimeouts(t *testing.T) {
 	runScripts(t, "testdata/script/shorttimeouts")
 }
 
+//skerry:test exempt=away: its scripts check a command's runner, the names of all runners, or a workspace's epoch
+func TestScriptsThatInspectPlacement(t *testing.T) {
+	t.Parallel()
+	runScripts(t, "testdata/script/placement")
+}
+
 func runScripts(t *testing.T, dir string) {
 	d := devtest.New(t)
 	testscript.Run(t, testscript.Params{

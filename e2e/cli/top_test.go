@@ -10,6 +10,8 @@ import (
 )
 
 // What people see at a terminal, beside a real runner.
+//
+//skerry:test exempt=away: it reads the number of runners from the screen
 func TestPeopleAtATerminal(t *testing.T) {
 	t.Parallel()
 	d := devtest.NewWith(t, []string{"--listen", devtest.FreePort(t), "--fake-npus", "2"})

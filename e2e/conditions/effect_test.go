@@ -1,6 +1,7 @@
 package conditions
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -75,6 +76,25 @@ func TestConditionLeavesListedChipsFree(t *testing.T) {
 				t.Fatalf("under the condition %q, the chips are %s", active, got)
 			}
 			s.D.Admin().Wait(t, started.Id)
+		}
+	})
+}
+
+func TestConditionWithCommands(t *testing.T) {
+	t.Parallel()
+	withEachCluster(t, "", func(t *testing.T, s site) {
+		c := s.Client()
+		const commands = 8
+		var last *skerryv1.Execution
+		for i := range commands {
+			last = c.Prints(t, nil, "echo >>lines; wc -l <lines", fmt.Sprintln(i+1))
+			if visited := last.Runner == devtest.AwayRunner; visited != (active == condition.Away) {
+				t.Errorf("under the condition %q, command %d has run on %s", active, i, last.Runner)
+			}
+		}
+		// Each move raises the epoch, and the first visit has the epoch 2.
+		if returned := last.Epoch > 2; returned != (active == condition.Away) {
+			t.Errorf("under the condition %q, the workspace has the epoch %d", active, last.Epoch)
 		}
 	})
 }

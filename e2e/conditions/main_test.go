@@ -1,5 +1,5 @@
 // Package conditions checks from outside that each condition does to a cluster what it says,
-// and that an ordinary run does neither.
+// and that an ordinary run does none of that.
 package conditions
 
 import (

@@ -9,6 +9,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test exempt=away: it stops and drains the runner on which it expects its command
 func TestADrainEndsTheWorkOfARunnerThatMissedItsDeadline(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ leave, migrate bool }{"stop": {}, "leave running": {leave: true}, "migrate": {migrate: true}} {

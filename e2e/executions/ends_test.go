@@ -65,6 +65,8 @@ func TestEndsComeOnceOverKill9(t *testing.T) {
 }
 
 // A drain waits, cancels at the deadline and lets nothing new in.
+//
+//skerry:test exempt=away: it drains the runner on which it expects its command
 func TestDrainOfARealRunner(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

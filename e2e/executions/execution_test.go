@@ -14,6 +14,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test exempt=away: it checks which runner has run the command
 func TestMainJob(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

@@ -11,6 +11,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test exempt=away: it removes the log from the runner's directory
 func TestFollowReportsAnExpiredLog(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

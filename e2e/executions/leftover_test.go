@@ -79,7 +79,7 @@ func countCgroups(daemon int, ids []string) int {
 // Many short executions, of four agents at a time, under limits and a network
 // policy, leave no process, group, mount, socket, directory or descriptor behind.
 //
-//skerry:test exempt=restarted: it looks for leaks in one process of the daemon
+//skerry:test exempt=restarted,away: it looks for leaks in one process of the daemon
 func TestManyExecutionsLeaveNothing(t *testing.T) {
 	address := devtest.Page(t)
 	file := devtest.WriteFile(t, filepath.Join(t.TempDir(), "runnerd.yaml"),

@@ -10,6 +10,8 @@ import (
 )
 
 // Lists and placement go by what runs now, also while nothing is committed.
+//
+//skerry:test exempt=away: it lists the runners, and expects the load on the only one
 func TestLoadIsThatOfNow(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

@@ -51,6 +51,8 @@ func newTrainingCluster(t *testing.T, volume string) *devtest.Apart {
 }
 
 // The agent uses only the official MCP client.
+//
+//skerry:test exempt=away: it counts the runners' volumes, and kills the runner on which it has placed its job
 func TestLongJobResumesOnAnotherRunner(t *testing.T) {
 	t.Parallel()
 	volume := t.TempDir()

@@ -20,7 +20,7 @@ func startPrepared(t *testing.T, d *devtest.Dev, c *devtest.Client, command stri
 	return d.StartPreparedWith(t, c, command, nil)
 }
 
-//skerry:test exempt=restarted: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
+//skerry:test exempt=restarted,away: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
 func TestPreparedSandboxesEndWithTheDaemon(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
@@ -37,7 +37,7 @@ func TestPreparedSandboxesEndWithTheDaemon(t *testing.T) {
 
 // A sandbox that was prepared after one command has nothing of that command's policy.
 //
-//skerry:test exempt=restarted: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
+//skerry:test exempt=restarted,away: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
 func TestI7PreparedSandboxesGetTheirCommandsPolicy(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintln(w, r.Header.Get("Key")) }))

@@ -23,7 +23,7 @@ import (
 // The daemon is killed while an execution prints: it runs on, its log has every
 // line once, its exit code is right (I2, F05).
 //
-//skerry:test quick exempt=restarted: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
+//skerry:test quick exempt=restarted,away: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
 func TestI2ExecutionSurvivesKill9(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
@@ -55,7 +55,7 @@ func TestI2ExecutionSurvivesKill9(t *testing.T) {
 
 // A limit and its verdict hold for what an earlier daemon started.
 //
-//skerry:test exempt=restarted: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
+//skerry:test exempt=restarted,away: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
 func TestI2LimitsSurviveKill9(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t, "SKERRY_RUNNERD_LIMITS_MEMORY=64MiB")
@@ -74,6 +74,7 @@ func TestI2LimitsSurviveKill9(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=away: it waits for a file in the runner's directory
 func TestI2AMeasuredMemoryLimitNeedsNoDaemon(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t, "SKERRY_RUNNERD_LIMITS_MEMORY=64MiB", "SKERRY_RUNNERD_SANDBOX_NO_CGROUPS=true")
@@ -95,6 +96,8 @@ func TestI2AMeasuredMemoryLimitNeedsNoDaemon(t *testing.T) {
 }
 
 // An execution ends while no daemon lives; queued ones wait. All is taken up again.
+//
+//skerry:test exempt=away: it waits for a file in the runner's directory
 func TestI2EndWhileTheDaemonIsDown(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
@@ -154,6 +157,8 @@ func TestI3NothingIsLostOrRunTwiceUnderKills(t *testing.T) {
 
 // The supervisor is killed: nothing of the sandbox lives on, the outcome is
 // unknown and never invented (F09), and the workspace goes on.
+//
+//skerry:test exempt=away: it finds the supervisor through the runner's directory
 func TestI3LostSupervisorIsUnknown(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
@@ -226,7 +231,7 @@ func TestStopIsPrompt(t *testing.T) {
 // An execution whose directory somebody removed while it ran is not run again
 // beside itself.
 //
-//skerry:test exempt=restarted: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
+//skerry:test exempt=restarted,away: it needs a sandbox that the daemon's process has prepared, and reads that process's counters
 func TestI3RemovedDirectoryIsNoSecondRun(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

@@ -42,7 +42,7 @@ func withoutPython(t *testing.T) string {
 // neither Python nor a package tool, and does there what it did. A runner killed
 // in the middle of an install leaves the head.
 //
-//skerry:test alone needs=rattler
+//skerry:test alone needs=rattler exempt=away: it hides Python from one runner's host, and needs its command to run there
 func TestF40CondaEnvironmentsNeedNothingOfTheHost(t *testing.T) {
 	t.Parallel()
 	envmgrtest.RequireRattler(t)

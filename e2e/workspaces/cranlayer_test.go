@@ -13,7 +13,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-//skerry:test needs=r,rattler
+//skerry:test needs=r,rattler exempt=away: it checks which runner has run the command
 func TestF40CRANLayerIsShipped(t *testing.T) {
 	t.Parallel()
 	rtest.Require(t)

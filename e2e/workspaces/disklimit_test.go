@@ -44,6 +44,7 @@ for i in range(26): os.posix_fallocate(os.open(f"big{i}", os.O_CREAT | os.O_WRON
 	ann.WantOutput(t, "ls", devtest.Beside(), "new\n")
 }
 
+//skerry:test exempt=away: it puts a file into the runner's directory
 func TestCommitDoesNotPassTheDiskLimit(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t, smallBudget...)

@@ -13,6 +13,8 @@ import (
 
 // F40: an environment is carried to another runner and works there as it is;
 // shipping it again is its next revision there, and moves what changed.
+//
+//skerry:test exempt=away: it checks which runner has run each command
 func TestF40EnvironmentsAreShipped(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one", "two")

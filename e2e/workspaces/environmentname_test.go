@@ -13,7 +13,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-//skerry:test quick
+//skerry:test quick exempt=away: it checks which runner has run each command
 func TestEnvironmentNamesAndInbox(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one", "two")

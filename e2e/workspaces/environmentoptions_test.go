@@ -10,6 +10,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test exempt=away: it checks which runner has run the command
 func TestPipOptionsAndVariablesAreShipped(t *testing.T) {
 	t.Parallel()
 	ada := devtest.NewApart(t, "", "one", "two").Keeper("ada")

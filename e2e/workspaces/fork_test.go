@@ -14,6 +14,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
+//skerry:test exempt=away: it checks which runner has run each command
 func TestForkCopiesFilesAndEnvironments(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, devtest.OnCommit, "one", "two")

@@ -59,7 +59,7 @@ func TestI10HistoryStopsOnlyItsAgent(t *testing.T) {
 	d.MCPOverHTTP(t, ann).Shows("workspace_prune", `{"keep_snapshots":1,"logs":true}`, "older snapshots 0 B.* logs 0 B")
 }
 
-//skerry:test exempt=restarted: it fills the disk only once, and a restart can free enough for the commit
+//skerry:test exempt=restarted,away: it writes into the runner's directory, and fills its disk only once, although a restart can free enough for the commit
 func TestI10FullDiskCanBeSeenAndLeft(t *testing.T) {
 	t.Parallel()
 	d := devtest.NewDevOnTmpfs(t, "512m", "SKERRY_RUNNERD_STORE_MIN_FREE=16MiB") // on a smaller disk, the result's own rate could fill it
@@ -131,6 +131,7 @@ func TestI10RunnerStartsAndPrunesOnAFullDisk(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=away: it mounts a small disk for the runner on which it expects its command
 func TestI10RunningWriterIsStoppedBeforeTheDiskIsFull(t *testing.T) {
 	t.Parallel()
 	d := devtest.NewDevOnTmpfs(t, "160m", "SKERRY_RUNNERD_STORE_MIN_FREE=80MiB")

@@ -165,6 +165,7 @@ func TestRerunLeavesVolumesAlone(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=away: it shrinks the disk of the runner on which it expects its workspace
 func TestI10RecipesAndRerunsOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "")

@@ -14,6 +14,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test exempt=away: it crashes the runners by name, and measures their directories
 func TestDeletedWorkspaceFreesEveryRunner(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, devtest.OnCommit, "one", "two") // no scheduled collection falls into the test
@@ -124,6 +125,7 @@ func TestDeleteBranchesAndPurge(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=away: it writes into the runner's directory, and counts lines in that runner's log
 func TestStopAgents(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one")
@@ -192,6 +194,8 @@ func TestStopAgents(t *testing.T) {
 }
 
 // The scripts leave what a crash at each step of dropping or restoring would.
+//
+//skerry:test exempt=away: it changes the runner's directory
 func TestCrashWhileDroppingADirectoryLosesNothing(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one")
@@ -223,6 +227,7 @@ func TestCrashWhileDroppingADirectoryLosesNothing(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=away: it inspects the runner's directory
 func TestIdleWorkspaceDropsItsDirectory(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApartWith(t, "", "store: {drop_idle_after: 1s}\n", "one")

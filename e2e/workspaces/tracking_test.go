@@ -9,6 +9,7 @@ import (
 	"skerry.internal/internal/testkit/suitetest"
 )
 
+//skerry:test exempt=away: it reads the daemon's counters
 func TestI1TrackedCommitsHaveEveryChange(t *testing.T) {
 	t.Parallel()
 	for _, mode := range suitetest.Sample(t, 1, []string{"auto", "inotify", "off"}) {

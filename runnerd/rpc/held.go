@@ -38,6 +38,9 @@ func (s held) HoldExecution(ctx context.Context, req *connect.Request[skerryv1.H
 		if out.Settings, err = s.resolve(ctx, req.Msg.GetHeld()); err != nil {
 			return nil, err
 		}
+		if req.Msg.GetHeld().Defaults != nil { // a pool's request has none of this
+			showResolved(record.Command, req.Msg)
+		}
 		out.ExecutionId, out.Known, err = s.records.Hold(ctx, record, req.Msg, identity(request))
 	} else if out.ExecutionId, err = s.queries.Known(ctx, record, identity(request)); err == nil && out.ExecutionId == "" {
 		err = problem.Draining(s.name, why)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"skerry.internal/cas"
+	"skerry.internal/runnerd/internal/files/arrival"
 )
 
 // reclaimPause is the time between two calls of Reclaim, in multiples of the first one's duration.
@@ -36,7 +37,7 @@ func (k *Keeper) Free(ctx context.Context, head string, keep int, release func()
 	defer k.space.forget()
 	k.collecting.Add(1)
 	defer k.collecting.Add(-1)
-	options := cas.GCOptions{RewriteBelow: rewriteAfterErasure, KeepLeases: true, Keep: func(name string) int {
+	options := cas.GCOptions{RewriteBelow: rewriteAfterErasure, KeepLeases: true, Uncounted: arrival.Is, Keep: func(name string) int {
 		if name == head {
 			return keep
 		}

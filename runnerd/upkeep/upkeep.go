@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/cas"
+	"skerry.internal/runnerd/internal/files/arrival"
 	"skerry.internal/runnerd/internal/files/homelimits"
 )
 
@@ -208,7 +209,7 @@ func (k *Keeper) collect(ctx context.Context, tight bool) bool {
 	if tight {
 		keep, passes = k.cfg.MinSnapshots, 3
 	}
-	options := cas.GCOptions{Keep: func(head string) int { return k.snapshotsToKeep(ctx, head, keep) }}
+	options := cas.GCOptions{Keep: func(head string) int { return k.snapshotsToKeep(ctx, head, keep) }, Uncounted: arrival.Is}
 	release := func() {}
 	if k.erased {
 		passes, options.RewriteBelow, release, k.erased = passesAfterErasure, rewriteAfterErasure, k.release, false

@@ -9,6 +9,7 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/files/arrival"
 	"skerry.internal/runnerd/journal"
 )
 
@@ -29,24 +30,38 @@ func (h *history) History(ctx context.Context, pageToken string, limit int) (log
 	if err != nil || from.IsZero() {
 		return nil, "", err
 	}
-	// One more tells whether there is one to go on with.
-	log, err = h.store.Log(ctx, from, limit+1)
-	if pageToken != "" && errors.Is(err, cas.ErrNotFound) { // collected since it was looked at
-		return nil, "", nil
+	for c, err := range h.commitsFrom(ctx, from) {
+		switch {
+		case pageToken != "" && errors.Is(err, cas.ErrNotFound): // collected since it was looked at
+			return nil, "", nil
+		case err != nil:
+			return nil, "", err
+		case h.hides(ctx, c):
+		case len(log) == limit:
+			return log, c.Digest.String(), nil
+		default:
+			log = append(log, c)
+		}
 	}
-	if err != nil {
-		return nil, "", err
+	return log, "", nil
+}
+
+// hides reports whether a commit only records an arrival, and the commit before it still stands for its tree.
+func (h *history) hides(ctx context.Context, c cas.Commit) bool {
+	if !arrival.Is(c) {
+		return false
 	}
-	if len(log) > limit {
-		log, next = log[:limit], log[limit].Digest.String()
-	}
-	return log, next, nil
+	kept, _ := h.store.Has(ctx, c.Parent) // after an error, the commit is shown
+	return kept
 }
 
 // commits yields the retained history, newest first.
 func (h *history) commits(ctx context.Context) iter.Seq2[cas.Commit, error] {
+	return h.commitsFrom(ctx, h.head().Commit)
+}
+
+func (h *history) commitsFrom(ctx context.Context, head cas.Digest) iter.Seq2[cas.Commit, error] {
 	return func(yield func(cas.Commit, error) bool) {
-		head := h.head().Commit
 		for d := head; !d.IsZero(); {
 			c, err := h.store.ReadCommit(ctx, d)
 			if errors.Is(err, cas.ErrNotFound) && d != head {
@@ -95,8 +110,11 @@ func (h *history) CommitOf(ctx context.Context, tree cas.Digest) (cas.Commit, er
 	}
 	var oldest cas.Commit
 	for c, err := range h.commits(ctx) {
-		if err != nil || c.Tree == tree {
+		if err != nil {
 			return c, err
+		}
+		if c.Tree == tree && !h.hides(ctx, c) {
+			return c, nil
 		}
 		oldest = c
 	}

@@ -10,6 +10,7 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/files/arrival"
 )
 
 func fencedError(id string) *problem.Error {
@@ -85,7 +86,11 @@ func (w *Workspace) AdoptArrived(ctx context.Context, from cas.Commit, a Arrival
 	w.mu.Lock()
 	w.from = from
 	w.mu.Unlock()
-	_, err = w.Commit(context.WithoutCancel(ctx), "adoption:"+from.Digest.String())
+	source := "adoption:" + from.Digest.String()
+	if a.Visit {
+		source = arrival.Source(from)
+	}
+	_, err = w.Commit(context.WithoutCancel(ctx), source)
 	return lacks, err
 }
 

@@ -137,6 +137,7 @@ func startCoordinator(t *testing.T, more string) *Apart {
 	a.Ready.Endpoint = "http://" + a.api
 	a.Head = &Process{T: t, Name: "coordinator", Args: []string{"--config", WriteFile(t, a.Dir+"/coordinator.yaml",
 		fmt.Sprintf("data_dir: %s/head\nlisten: %s\nmetrics_listen: \"\"\nlog: {level: debug}\n%s", a.Dir, a.api, more))}}
+	a.Head.env = visitsEnv(a.Dir)
 	t.Cleanup(a.end)
 	a.Head.Start()
 	a.Eventually("the admin token", func() bool {

@@ -1,6 +1,7 @@
 package devtest
 
 import (
+	"cmp"
 	"maps"
 	"math/rand/v2"
 	"net"
@@ -21,6 +22,8 @@ type gatedApart struct {
 	adminToken    string
 	// runners has those that the test has started with Node.
 	runners map[string]*Process
+	// first is the first of those.
+	first *Process
 	// stop closes the gate's listener. It is nil while that is closed.
 	stop func()
 }
@@ -45,6 +48,7 @@ func (g *gatedApart) adopt(name string, runner *Process) {
 	}
 	defer g.hold()()
 	g.runners[name] = runner
+	g.first = cmp.Or(g.first, runner)
 	runner.gated = g
 	runner.env = g.runnerEnv()
 }
@@ -93,6 +97,9 @@ func (g *gatedApart) started(p *Process) {
 		err = g.lender.follow(p.Args[slices.Index(p.Args, "--config")+1])
 	} else if err = g.listen(); err == nil {
 		err = g.lender.follow("")
+	}
+	if err == nil && p == g.a.Head {
+		err = g.away.resume()
 	}
 	if err != nil {
 		p.T.Fatal(err)
@@ -188,4 +195,12 @@ func (g *gatedApart) restartRunner(name string, random *rand.Rand) ([]string, er
 		err = awaitChips()
 	}
 	return []string{"runner " + name + " (" + how + ")"}, err
+}
+
+// home is the test's first runner. A pool's workspaces do not visit.
+func (g *gatedApart) home() *homeRunner {
+	if g.first == nil || len(g.first.Wrapper) > 0 || g.runners[storeName] != nil {
+		return nil
+	}
+	return &homeRunner{clusterDir: g.a.Dir, config: g.first.Args[slices.Index(g.first.Args, "--config")+1], log: &g.first.Log}
 }

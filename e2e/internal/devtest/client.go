@@ -192,7 +192,7 @@ func (c *Client) Listed(t *testing.T, req *skerryv1.ListExecutionsRequest) (ids 
 // TryShell runs a command, repeating the call while the workspace is being restored.
 func (c *Client) TryShell(t testing.TB, command string, o *skerryv1.RunOptions) (*skerryv1.Execution, error) {
 	for try := 0; ; try++ {
-		res, err := c.Executions.RunShell(t.Context(), connect.NewRequest(&skerryv1.RunShellRequest{Command: command, Options: o}))
+		res, err := c.Executions.RunShell(waittest.Context(t), connect.NewRequest(&skerryv1.RunShellRequest{Command: command, Options: o}))
 		if err == nil {
 			return c.Wait(t, res.Msg.Execution.Id), nil
 		}

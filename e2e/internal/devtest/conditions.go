@@ -34,6 +34,8 @@ type cluster interface {
 	// restart restarts some of the daemons, and waits until they are ready. It returns their
 	// names, or none if the test has stopped a daemon itself.
 	restart(random *rand.Rand) ([]string, error)
+	// home describes the runner that the condition away copies. It returns nil if there is none to copy.
+	home() *homeRunner
 }
 
 // interference is one condition's work on one cluster. The gate's lock is held during all calls.
@@ -52,6 +54,8 @@ type conditioned struct {
 	interference
 	// lender is set under the condition cold.
 	lender *lender
+	// away is set under the condition away.
+	away *away
 	// ended is set when the test's cleanup has reached the cluster.
 	ended bool
 	// listedChips is set once a client has asked for the chips' states.
@@ -73,6 +77,9 @@ func applyCondition(t testing.TB, target cluster) *conditioned {
 		c.interference = newCold(target, c.lender, random)
 	case condition.Restarted:
 		c.interference = newRestarts(t, target, &c.gate, random)
+	case condition.Away:
+		c.away = newAway(t, target, random)
+		c.interference = c.away
 	default:
 		t.Fatalf("%s: unknown condition %q; use one of %s", condition.Env, activeCondition, strings.Join(condition.All, ", "))
 	}
@@ -98,6 +105,7 @@ func (c *conditioned) end(t testing.TB) {
 		t.Attr(condition.EffectAttr, evidence)
 	}
 	c.lender.end()
+	c.away.end()
 }
 
 // hold keeps the condition from changing the cluster until release is called. c may be nil.

@@ -83,6 +83,8 @@ type Dev struct {
 	Log    Output
 	Ready  Ready
 
+	// singleID is set if the wrapper only changes to an ordinary user.
+	singleID bool
 	// gated is set under a condition.
 	gated *gatedDev
 }
@@ -249,12 +251,16 @@ func NewSingleIDDev(t *testing.T, wrapper []string, args ...string) *Dev {
 	if err != nil {
 		t.Fatal(err)
 	}
-	install := fmt.Sprintf(`cp --remove-destination "${1%%/*}"/skerry "${1%%/*}"/skerry-dev "${1%%/*}"/runnerd-shim "$0" && chown %[1]d "$0" && shift && umask 077 &&
-		exec setpriv --reuid %[1]d --regid %[1]d --clear-groups "$0/skerry" "$@"`, OrdinaryUID)
-	d := &Dev{T: t, Dir: dir, Wrapper: append(wrapper, "sh", "-c", install, dir), Args: args}
+	d := &Dev{T: t, Dir: dir, Wrapper: append(wrapper, asOrdinaryUser(dir)...), Args: args, singleID: len(wrapper) == 0}
 	t.Cleanup(d.end)
 	d.Start()
 	return d
+}
+
+// asOrdinaryUser returns a wrapper that gives a directory to OrdinaryUID, and runs a copy of the program there.
+func asOrdinaryUser(dir string) []string {
+	return []string{"sh", "-c", fmt.Sprintf(`cp --remove-destination "$1" "${1%%/*}"/skerry-dev "${1%%/*}"/runnerd-shim "$0" && chown %[1]d "$0" &&
+		program=$0/${1##*/} && shift && umask 077 && exec setpriv --reuid %[1]d --regid %[1]d --clear-groups "$program" "$@"`, OrdinaryUID), dir}
 }
 
 // Signal makes a file that a command waits for, in every workspace. It does
@@ -262,6 +268,10 @@ func NewSingleIDDev(t *testing.T, wrapper []string, args ...string) *Dev {
 func (d *Dev) Signal(name string) {
 	d.T.Helper()
 	trees, err := filepath.Glob(filepath.Join(d.Dir, "data", "runner", "workspaces", "*", "tree"))
+	if d.gated != nil && d.gated.away != nil && d.gated.away.second != nil {
+		defer d.gated.hold()()
+		trees, err = d.gated.away.trees()
+	}
 	if err != nil || len(trees) == 0 {
 		d.T.Fatalf("workspaces %v, %v", trees, err)
 	}

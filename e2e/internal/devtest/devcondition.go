@@ -52,6 +52,9 @@ func (g *gatedDev) start() (err error) {
 	if err := g.lender.follow(g.flag("--runner-config")); err != nil {
 		return err
 	}
+	if err := g.away.resume(); err != nil {
+		return err
+	}
 	if err := g.serveAPI(); err != nil {
 		return err
 	}
@@ -64,7 +67,7 @@ func (g *gatedDev) launch(args ...string) (Ready, error) {
 		wrapper = withFUSE("slave") // the test's wrapper may change to an ordinary user
 	}
 	args = append(args, "--listen", g.apiAddress, "--metrics-listen", g.metricsAddress)
-	return g.d.launch(wrapper, args, append(g.runnerEnv(), "SKERRY_E2B_LISTEN="+g.e2bAddress))
+	return g.d.launch(wrapper, args, slices.Concat(g.runnerEnv(), visitsEnv(g.d.Dir), []string{"SKERRY_E2B_LISTEN=" + g.e2bAddress}))
 }
 
 // supplyTools puts the server of incomplete images where the wrappers of ordinary users copy the other programs.
@@ -123,6 +126,7 @@ func (g *gatedDev) holdForEnd() (release func()) {
 	}
 	unlock := g.hold()
 	return func() {
+		g.away.suspend()
 		g.closeListeners()
 		unlock()
 	}
@@ -160,4 +164,15 @@ func (g *gatedDev) restart(random *rand.Rand) ([]string, error) {
 		err = awaitChips()
 	}
 	return []string{"skerry dev (" + how + ")"}, err
+}
+
+func (g *gatedDev) home() *homeRunner {
+	if len(g.d.Wrapper) > 0 && !g.d.singleID { // the test has built a host for one daemon
+		return nil
+	}
+	env := slices.Clone(g.d.Extra)
+	if count := g.flag("--fake-npus"); count != "" {
+		env = append(env, "SKERRY_RUNNERD_NPU_DRIVERS=fake", "SKERRY_RUNNERD_NPU_FAKE="+count)
+	}
+	return &homeRunner{clusterDir: g.d.Dir, config: g.flag("--runner-config"), env: env, singleID: g.d.singleID, log: &g.d.Log}
 }

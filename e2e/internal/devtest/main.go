@@ -7,7 +7,7 @@
 // needs belongs in that package.
 //
 // Under a condition (see package condition), each of these clusters has a gate in front of its API.
-// The gate holds a call while the condition restarts daemons, or starts the runner that lends the images.
+// The gate holds a call while the condition restarts daemons, starts a runner, or brings workspaces home.
 package devtest
 
 import (

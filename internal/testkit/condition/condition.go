@@ -8,10 +8,11 @@ package condition
 const (
 	Cold      = "cold"
 	Restarted = "restarted"
+	Away      = "away"
 )
 
 // All has every condition.
-var All = []string{Cold, Restarted}
+var All = []string{Cold, Restarted, Away}
 
 const (
 	// Env is the variable that names a test binary's condition.

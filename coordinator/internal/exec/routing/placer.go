@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/fleet/fit"
 	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/internal/fleet/scheduler"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/resources"
@@ -26,12 +27,20 @@ type Placer struct {
 	Store  statestore.Store
 	Links  links.Directory
 	Policy string
+	// TestVisits may name a runner that only takes visits.
+	TestVisits scheduler.TestVisits
 
 	rankings rankings
 }
 
 // RunnersFor is what placement has to know for a new workspace of an agent.
 func (s *Placer) RunnersFor(view state.Reader, agent string) []fit.Runner {
+	onlyVisited := s.TestVisits.Runner()
+	return slices.DeleteFunc(s.RunnersToVisit(view, agent), func(r fit.Runner) bool { return r.Name == onlyVisited })
+}
+
+// RunnersToVisit is RunnersFor for a visit of an agent's workspace.
+func (s *Placer) RunnersToVisit(view state.Reader, agent string) []fit.Runner {
 	known, project := view.Runners(), view.Agent(agent).GetProject()
 	out := make([]fit.Runner, 0, len(known))
 	occupied := make(map[string]bool)

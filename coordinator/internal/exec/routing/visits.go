@@ -42,7 +42,7 @@ type Admission struct {
 // admit takes the path of a plain command without asking the scheduler. l.runner is the workspace's home.
 func (x runnerExecutor) admit(ctx context.Context, l launch, to Target) (*skerryv1.Held, Admission, error) {
 	ws := to.Workspace
-	plain := l.npu == 0 && len(l.selector) == 0 && len(l.needs.Volumes) == 0
+	plain := l.npu == 0 && len(l.selector) == 0 && len(l.needs.Volumes) == 0 && x.router.Placer.TestVisits == ""
 	if x.router.Store.Read().PoolRunner(ws.GetRunner()) || plain && ws.GetVisitHome() == "" && !x.router.Visits.Waits(ctx, ws) {
 		return nil, Admission{}, nil
 	}

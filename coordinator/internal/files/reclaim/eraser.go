@@ -28,6 +28,8 @@ type Eraser struct {
 	Logger *slog.Logger
 	// CollectUsage records a runner's usage, which an erased execution could no longer report.
 	CollectUsage func(ctx context.Context, runner string) error
+	// Holds reports whether a runner still holds commands of a workspace that wait, or run on a visit.
+	Holds func(ctx context.Context, runner, workspace string) bool
 }
 
 // Erase is a leader's task. Its progress is in the state, so the next leader continues.
@@ -86,6 +88,10 @@ func (e *Eraser) eraseOn(ctx context.Context, d *raftlogv1.Deletion, runner stri
 		for _, part := range e.Store.Read().Deletion(d.GetId()).GetErasures() {
 			if part.GetRunner() != runner {
 				continue
+			}
+			// Their records and logs would reach the home after the erasure, and stay there.
+			if d.GetKind() != skerryv1.DeletesBranch && e.Holds(ctx, runner, part.GetWorkspace()) {
+				return nil
 			}
 			if err := erase(ctx, l, d, part); err != nil {
 				return err

@@ -84,7 +84,7 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 	}
 	refuses, likeHome := f.workspaces.Hosts(ws), likeness(h, work)
 	hasFreeChips := map[string]bool{}
-	for _, r := range f.placer.RunnersFor(view, ws.GetAgent()) {
+	for _, r := range f.placer.RunnersToVisit(view, ws.GetAgent()) {
 		host := f.hostOf(r)
 		if r.Name == ws.GetRunner() && r.Schedule == skerryv1.RunnerCordoned { // its workspaces stay usable
 			host.Schedule = ""

@@ -92,6 +92,24 @@ func (c *lifecycle) save(ctx context.Context, pilot *links.Link, x *skerryv1.End
 	return err
 }
 
+// Holds reports whether a permanent runner holds unfinished executions of a workspace. It is true if that is unknown.
+func (r *Executions) Holds(ctx context.Context, runner, workspace string) bool {
+	if r.store.Read().PoolRunner(runner) || !r.queue.holds(runner) {
+		return false
+	}
+	if _, err := r.queue.open(ctx, runner); err != nil {
+		return true
+	}
+	r.queue.mu.Lock()
+	defer r.queue.mu.Unlock()
+	for _, e := range r.queue.entries {
+		if e.storage == runner && e.GetWorkspace() == workspace {
+			return true
+		}
+	}
+	return false
+}
+
 // Bring implements routing.HeldExecutions.
 func (r *Executions) Bring(ctx context.Context, home string, ws *raftlogv1.Workspace, id string) error {
 	from, to := r.links.Get(home), r.links.Get(ws.GetRunner())

@@ -68,7 +68,8 @@ func (v *visitor) round(ctx context.Context, view state.Reader) bool {
 			delete(v.stays, id)
 		}
 	}
-	return len(v.stays)+len(v.unread) > 0
+	// The entries of a deleted workspace have no stay, but their failed jobs must be repeated too.
+	return len(v.stays)+len(v.unread)+len(v.queue.entries) > 0
 }
 
 func (v *visitor) readNew(ctx context.Context) {
@@ -211,6 +212,9 @@ func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e 
 		anchor = "an earlier command needs its workspace"
 	case s.recalls > 0 || routing.Migrating(view.Runner(home)):
 		anchor = "its workspace is needed on " + home
+	}
+	if preferred := v.finder.placer.TestVisits.Runner(); anchor == "" && slices.Contains(eligible, preferred) {
+		eligible = []string{preferred}
 	}
 	here, warm, cold := s.tiers(view, ws, eligible)
 	if anchor != "" {

@@ -79,7 +79,8 @@ func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerr
 		return routing.Admission{Held: away, Checkable: true}, c.refusal(home)
 	}
 	held := routing.Admission{Held: true, Checkable: c.home && !away || slices.Contains(c.visits, ws.GetRunner())}
-	if away || !c.home || !need.GetConcurrent() && v.Waits(ctx, ws) {
+	preferred := slices.Contains(c.visits, v.finder.placer.TestVisits.Runner())
+	if away || preferred || !c.home || !need.GetConcurrent() && v.Waits(ctx, ws) {
 		return held, nil
 	}
 	if need.GetNpus() == 0 || !v.scheduler.Orders(home) {
@@ -122,12 +123,17 @@ func (v *Visits) addWorkload(home string, need *skerryv1.Held) {
 
 // hasWriter reports whether an ordered command would wait for its workspace, and so could not use chips yet.
 func (v *Visits) hasWriter(ctx context.Context, ws *raftlogv1.Workspace) bool {
+	return v.writer(ctx, ws) != ""
+}
+
+// writer returns the execution that holds a workspace on its runner, or "" if there is none or that is unknown.
+func (v *Visits) writer(ctx context.Context, ws *raftlogv1.Workspace) string {
 	l := v.links.Get(ws.GetRunner())
 	if l == nil {
-		return false
+		return ""
 	}
-	use, err := askUse(ctx, l, ws, nil)
-	return err == nil && use.GetHolder() != ""
+	use, _ := askUse(ctx, l, ws, nil) // nil after an error
+	return use.GetHolder()
 }
 
 // Hold implements routing.Visits.
@@ -153,7 +159,11 @@ func (v *Visits) AwaitTurn(ctx context.Context, ws *raftlogv1.Workspace) error {
 	if sent || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "set concurrent to write beside it, or wait for it or cancel it, then try again",
+	const remedy = "set concurrent to write beside it, or wait for it or cancel it, then try again"
+	if running := v.writer(ctx, v.store.Read().Workspace(ws.GetId())); running != "" { // to cancel the queued one would not help
+		return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, remedy, "execution %s holds the workspace; waited %s", running, visitWait).Retry()
+	}
+	return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, remedy,
 		"execution %s holds the workspace while it is queued; waited %s", first, visitWait).Retry()
 }
 

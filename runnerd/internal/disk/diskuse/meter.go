@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/files/arrival"
 	"skerry.internal/runnerd/internal/image/imagestore"
 	"skerry.internal/runnerd/internal/instance/layeruse"
 	"skerry.internal/runnerd/internal/tools/toolhost"
@@ -166,7 +168,8 @@ func (m Meter) addStored(ctx context.Context, u *Use, workspaces []*workspace.Wo
 				case h.Name != w.ID || isBranch(w):
 					branches = append(branches, charge{c.Tree, &u.BranchBytes})
 				case i == 0:
-					u.Snapshots, current = uint32(len(log)), append([]charge{{c.Tree, &u.SnapshotBytes}}, current...)
+					u.Snapshots = uint32(len(arrival.Without(slices.Clone(log))))
+					current = append([]charge{{c.Tree, &u.SnapshotBytes}}, current...)
 				default:
 					history = append(history, charge{c.Tree, &u.HistoryBytes})
 				}

@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/files/arrival"
 	"skerry.internal/runnerd/internal/files/recipe"
 	"skerry.internal/runnerd/workspace"
 )
@@ -131,6 +132,7 @@ func (s Service) prune(ctx context.Context, w *workspace.Workspace, req *skerryv
 		return 0, err
 	}
 	log, err := m.Store.Log(ctx, head.Commit, 0)
+	log = arrival.Without(log)
 	if err != nil || len(log) <= keep {
 		return 0, err
 	}

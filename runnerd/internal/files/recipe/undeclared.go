@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/cas"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/files/arrival"
 	"skerry.internal/runnerd/internal/files/filelist"
 )
 
@@ -17,6 +18,7 @@ const maxEndangered = 2000
 // latest keep commits. It leaves out tools' own files and those that may hold credentials.
 func Endangered(ctx context.Context, store *cas.Store, head cas.Head, keep int) (*skerryv1.UndeclaredResults, error) {
 	log, err := store.Log(ctx, head.Commit, 0)
+	log = arrival.Without(log)
 	if err != nil || len(log) <= keep {
 		return &skerryv1.UndeclaredResults{}, err
 	}
