@@ -129,7 +129,7 @@ func (a *away) returnIdle(call *http.Request) error {
 		a.returns++
 		a.t.Logf("condition: idle workspaces returned before %s", path.Base(call.URL.Path))
 	}
-	a.next = a.changes + 1 + a.random.IntN(2 + 2*a.returns)
+	a.next = a.changes + 1 + a.random.IntN(2+2*a.returns)
 	return a.direct(AwayRunner)
 }
 
