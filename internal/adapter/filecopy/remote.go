@@ -22,6 +22,8 @@ type remote struct {
 	workspace *skerryv1.WorkspaceSelector
 	// path is "" for the root. list resolves its symlinks, and sets the other fields.
 	path string
+	// beforeUpload lets the first read create the workspace, because the record of a copy needs its id.
+	beforeUpload bool
 	// id is the workspace's. An older coordinator leaves it empty.
 	id       string
 	snapshot string
@@ -29,7 +31,7 @@ type remote struct {
 }
 
 func (r *remote) request(p string) *skerryv1.DownloadFileRequest {
-	return &skerryv1.DownloadFileRequest{Workspace: r.workspace, Path: path.Join(r.path, p), Snapshot: r.snapshot, Live: new(false)}
+	return &skerryv1.DownloadFileRequest{Workspace: r.workspace, Path: path.Join(r.path, p), Snapshot: r.snapshot, Live: new(false), BeforeUpload: r.beforeUpload}
 }
 
 // restoration takes a path below r's.

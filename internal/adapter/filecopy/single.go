@@ -46,7 +46,7 @@ func (s Sync) PushFile(ctx context.Context, source *Local, dest string) (*Report
 	if err != nil {
 		return nil, nil, err
 	}
-	there := &remote{api: s.API, workspace: s.Workspace, path: at}
+	there := &remote{api: s.API, workspace: s.Workspace, path: at, beforeUpload: !s.DryRun}
 	old, err := there.file(ctx)
 	if err != nil {
 		return nil, nil, err

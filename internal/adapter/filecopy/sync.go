@@ -64,7 +64,7 @@ func (s Sync) run(ctx context.Context, local *Local, dir string, push bool) (*Re
 	if err != nil {
 		return nil, err
 	}
-	there := &remote{api: s.API, workspace: s.Workspace, path: dir}
+	there := &remote{api: s.API, workspace: s.Workspace, path: dir, beforeUpload: push && !s.DryRun}
 	p, err := s.plan(ctx, local, there, push)
 	if err != nil {
 		return nil, err

@@ -1189,7 +1189,9 @@ type DownloadFileRequest struct {
 	SkipIgnored bool `protobuf:"varint,9,opt,name=skip_ignored,json=skipIgnored,proto3" json:"skip_ignored,omitempty"`
 	// With archive: send only these entries, relative to path, in this order. A directory
 	// is sent without its contents.
-	Entries       [][]byte `protobuf:"bytes,10,rep,name=entries,proto3" json:"entries,omitempty"`
+	Entries [][]byte `protobuf:"bytes,10,rep,name=entries,proto3" json:"entries,omitempty"`
+	// An upload follows, so create the workspace if the runner that selects it has none.
+	BeforeUpload  bool `protobuf:"varint,11,opt,name=before_upload,json=beforeUpload,proto3" json:"before_upload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1292,6 +1294,13 @@ func (x *DownloadFileRequest) GetEntries() [][]byte {
 		return x.Entries
 	}
 	return nil
+}
+
+func (x *DownloadFileRequest) GetBeforeUpload() bool {
+	if x != nil {
+		return x.BeforeUpload
+	}
+	return false
 }
 
 type DownloadFileResponse struct {
@@ -3057,7 +3066,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"file_bytes\x18\x02 \x01(\x04R\tfileBytes\x12,\n" +
 	"\askipped\x18\x03 \x03(\v2\x12.skerry.v1.SkippedR\askipped\x12#\n" +
-	"\rskipped_count\x18\x04 \x01(\x04R\fskippedCount\"\x83\x03\n" +
+	"\rskipped_count\x18\x04 \x01(\x04R\fskippedCount\"\xae\x03\n" +
 	"\x13DownloadFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1a\n" +
@@ -3069,7 +3078,8 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\bmanifest\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\bmanifest\x12)\n" +
 	"\fskip_ignored\x18\t \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\vskipIgnored\x12 \n" +
 	"\aentries\x18\n" +
-	" \x03(\fB\x06\xea\x84\x1c\x02\b\x06R\aentriesB\a\n" +
+	" \x03(\fB\x06\xea\x84\x1c\x02\b\x06R\aentries\x12)\n" +
+	"\rbefore_upload\x18\v \x01(\bB\x04\xea\x84\x1c\x00R\fbeforeUploadB\a\n" +
 	"\x05_live\"\xd3\x02\n" +
 	"\x14DownloadFileResponse\x12-\n" +
 	"\x06header\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoH\x00R\x06header\x12\x14\n" +

@@ -3,6 +3,7 @@ package routing
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -84,7 +85,11 @@ func (f forwarder) route(ctx context.Context, req *message, send func(proto.Mess
 	}
 	switch f.rule.GetRoute() {
 	case skerryv1.Route_ROUTE_WORKSPACE:
-		return f.router.RouteWrite(ctx, key.Message().Interface().(*skerryv1.WorkspaceSelector), req.Message)
+		sel := key.Message().Interface().(*skerryv1.WorkspaceSelector)
+		if f.rule.Reads() {
+			return f.router.routeRead(ctx, sel, req.Message)
+		}
+		return f.router.RouteWrite(ctx, sel, req.Message)
 	case skerryv1.Route_ROUTE_EXECUTION:
 		return byID(ids.Execution, f.executions.routeExecution)
 	case skerryv1.Route_ROUTE_OWN_EXECUTION:
@@ -142,6 +147,11 @@ func (f forwarder) begin(ctx context.Context, req *message, send func(proto.Mess
 
 func (f forwarder) unary(ctx context.Context, req *connect.Request[message]) (*connect.Response[message], error) {
 	to, end, err := f.begin(ctx, req.Msg, nil)
+	if errors.Is(err, errNoWorkspace) {
+		if empty := emptyListing(req.Msg.Message); empty != nil {
+			return connect.NewResponse(&message{empty}), nil
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,7 @@ func (s StorageService) RouteMaintenance(ctx context.Context, sel *skerryv1.Work
 	c := s.Router
 	id, ws := auth.Caller(ctx), c.Store.Read().Workspace(sel.GetId())
 	if id.Role != skerryv1.RoleAdmin || ws == nil || !id.Allows(ws.GetRunner()) || sel.GetBranch() != "" {
-		return c.RouteSelector(ctx, sel)
+		return c.routeExisting(ctx, sel)
 	}
 	return c.enterSelected(ctx, sel, ws)
 }

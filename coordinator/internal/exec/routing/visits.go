@@ -188,7 +188,7 @@ func (c *Router) RouteRecords(ctx context.Context, sel *skerryv1.WorkspaceSelect
 	if ws := c.selected(ctx, sel); ws != nil {
 		_ = c.Visits.Recall(ctx, ws, true) // a busy one has the records of its visit
 	}
-	return c.RouteSelector(ctx, sel)
+	return c.routeExisting(ctx, sel)
 }
 
 // AtHome returns the target on a visiting workspace's home, for tool workers, whose state stays there.

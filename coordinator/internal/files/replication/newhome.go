@@ -79,7 +79,7 @@ func replaceable(view state.Reader, ws *raftlogv1.Workspace, l *links.Link) bool
 }
 
 // vacate removes the agent's other workspace on a runner if it never held a file.
-// Shipping an environment or listing files creates such a workspace. Its
+// Shipping an environment or a call that fails creates such a workspace. Its
 // environments stay and join the workspace that moves in.
 func (m *Mover) vacate(ctx context.Context, ws *raftlogv1.Workspace, l *links.Link) error {
 	view := m.Store.Read()

@@ -3,10 +3,12 @@ package replication
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/base/rpcerr"
+	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
@@ -14,6 +16,9 @@ import (
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
+
+// recentExecutions is the longest list of executions that a runner returns.
+const recentExecutions = 200
 
 // CopyAhead gives a runner the files and environments of a workspace that stays in use, so that a visit
 // has only later changes to copy. The copy at its home becomes the replica. Another is not recorded.
@@ -84,7 +89,41 @@ func (m *Migrator) beginVisit(ctx context.Context, ws *raftlogv1.Workspace, to s
 	if damage := m.Mover.Replicator.handoverDamage(from.Name, ws.GetId()); damage != nil {
 		return damagedSource(problem.StoreFailed, ws.GetId(), to, damage)
 	}
+	if err := m.makeWay(ctx, now, to); err != nil {
+		return err
+	}
 	return m.commitVisit(ctx, now, to)
+}
+
+// unused reports whether a workspace may give way to a visit: no command, write or environment has
+// reached it, and calls without a runner do not select it.
+func unused(view state.Reader, ws *raftlogv1.Workspace) bool {
+	empty := ws.GetHead().GetSeq() == 0 && ws.GetHead().GetEnvironments() == ""
+	return empty && ws.GetVisitHome() == "" && view.Agent(ws.GetAgent()).GetDefaultRunner() != ws.GetRunner()
+}
+
+// makeWay removes the agent's unused workspace from a runner that ws is about to visit.
+// It leaves one that is in use, and the state then refuses the visit.
+func (m *Migrator) makeWay(ctx context.Context, ws *raftlogv1.Workspace, to string) error {
+	other, l := m.Mover.Store.Read().WorkspaceOf(ws.GetAgent(), to), m.Mover.Links.Get(to)
+	if other == nil || l == nil {
+		return nil
+	}
+	defer m.Gate.Hold(other.GetId())()
+	if err := m.awaitUnused(ctx, l, other, lastCalls, ""); err != nil {
+		return err
+	}
+	other, err := m.Mover.latest(ctx, other)
+	if err != nil || other == nil || !unused(m.Mover.Store.Read(), other) {
+		return err
+	}
+	// A command that is queued, or was cancelled before its start, has a record and a key but no commit.
+	list := &skerryv1.ListExecutionsRequest{Limit: recentExecutions}
+	recent, err := routing.Forward(ctx, routing.Target{Link: l, Workspace: other}, list, l.Executions.ListExecutions, routing.Reads)
+	if err != nil || slices.ContainsFunc(recent.Msg.GetExecutions(), func(e *skerryv1.Execution) bool { return e.GetWorkspace() == other.GetId() }) {
+		return err
+	}
+	return m.Mover.vacate(ctx, ws, l)
 }
 
 func (m *Migrator) commitVisit(ctx context.Context, ws *raftlogv1.Workspace, to string) error {
@@ -106,7 +145,7 @@ func (m *Migrator) Hosts(ws *raftlogv1.Workspace) func(runner string) string {
 	return func(runner string) string {
 		other := cmp.Or(view.WorkspaceOf(ws.GetAgent(), runner), view.WorkspaceNamed(ws.GetAgent(), runner))
 		switch {
-		case other != nil && other.GetId() != ws.GetId():
+		case other != nil && other.GetId() != ws.GetId() && !unused(view, other):
 			return "the agent has another workspace there"
 		case !allowed(runner):
 			return "one of the agent's tokens does not allow it"

@@ -1221,6 +1221,7 @@ class FileService:
         manifest: bool = False,
         skip_ignored: bool = False,
         entries: Sequence[bytes] = (),
+        before_upload: bool = False,
     ) -> Iterator[m.DownloadFileResponse]:
         """DownloadFile streams raw bytes: one header, then data.
 
@@ -1234,6 +1235,7 @@ class FileService:
         skip_ignored: With manifest: leave out the contents of directories that .gitignore rules exclude.
         entries: With archive: send only these entries, relative to path, in this order. A directory
             is sent without its contents.
+        before_upload: An upload follows, so create the workspace if the runner that selects it has none.
         """
         return self._link.stream(
             "skerry.v1.FileService/DownloadFile",
@@ -1248,6 +1250,7 @@ class FileService:
                 "manifest": manifest or None,
                 "skipIgnored": skip_ignored or None,
                 "entries": entries or None,
+                "beforeUpload": before_upload or None,
             },
             m.DownloadFileResponse,
         )
