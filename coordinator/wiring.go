@@ -185,7 +185,8 @@ func (c *Coordinator) wireRunners() {
 	}
 	c.executions = routing.ExecutionRouter{Router: c.router, Held: c.pools.Executions}
 	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
-	c.artifacts.Recipes = artifact.Recipes{Artifacts: c.artifacts, Execution: c.executions.Read, StorageLeft: c.guard.StorageLeft}
+	c.artifacts.Recipes = artifact.Recipes{Artifacts: c.artifacts, Execution: c.executions.Read, StorageLeft: c.guard.StorageLeft,
+		Lend: routing.Lender{Router: c.router, Grants: c.grants}.Lend, Images: c.locator.Ensure}
 	c.commands = &routing.ExecutionService{Store: c.node, Router: c.router, Executions: c.executions, Launcher: c.launcher, Seen: c.seen}
 	c.reruns = recipes.NewReruns(c.node, c.commands, c.artifacts.Recipes, c.guard.Check, c.logger)
 	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.executions, Logger: c.logger}
@@ -260,7 +261,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls := http.NewServeMux()
 	calls.Handle(rpc.NewExecutionServiceHandler(c.commands, opts...))
 	calls.Handle(rpc.NewHostPortServiceHandler(routing.HostTunnels{Router: c.router}, opts...))
-	calls.Handle(rpc.NewFileServiceHandler(&routing.FileService{Store: c.node, Router: c.router, TraceArtifacts: artifact.TraceArtifacts}, opts...))
+	calls.Handle(rpc.NewFileServiceHandler(&routing.FileService{Store: c.node, Router: c.router, Executions: c.executions, TraceArtifacts: artifact.TraceArtifacts}, opts...))
 	calls.Handle(rpc.NewEnvironmentServiceHandler(&routing.EnvironmentService{Store: c.node, Grants: c.grants, Router: c.router, Launcher: c.launcher}, opts...))
 	calls.Handle(rpc.NewNPUServiceHandler(&routing.NPUService{Store: c.node, Links: c.links, Router: c.router, Executions: c.executions, Launcher: c.launcher}, opts...))
 	storage := routing.StorageService{Router: c.router}

@@ -12,6 +12,7 @@ import (
 	"skerry.internal/envmgr"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/files/recipe"
 )
 
 // maxShipment bounds the record of a shipped revision.
@@ -44,7 +45,15 @@ func (s transfers) OfferEnvironment(ctx context.Context, req *connect.Request[sk
 	if err != nil {
 		return nil, err
 	}
-	record, err := json.Marshal(ship)
+	var described any = ship
+	if req.Msg.GetForRecipe() {
+		env, rev, err := s.envCalls.environments.Revision(ctx, c, ship.From)
+		if err != nil {
+			return nil, err
+		}
+		described = recipe.OneRevision(env, rev)
+	}
+	record, err := json.Marshal(described)
 	if err == nil && len(record) > maxShipment {
 		err = problem.Limit("environmentId", fmt.Sprintf("%d bytes of its record", maxShipment), "use an environment of fewer packages")
 	}

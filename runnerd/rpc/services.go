@@ -178,7 +178,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
 	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Images: c.Images, Instances: c.Instances, Workers: c.Workers, Copies: c.Copies, Collect: c.Collect}, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{c.Name, kept, s.store, c.Transfers, s.workspaces, s.log}, options...))
-	recipes := recipe.Keeper{Store: s.store, Workspaces: s.workspaces, Executions: s.engine.Queries, Environments: c.Environments, Images: c.Images}
+	recipes := recipe.Keeper{Store: s.store, Workspaces: s.workspaces, Executions: s.engine.Queries, Environments: c.Environments, Images: c.Images, Borrow: c.Transfers.Borrow}
 	mux.Handle(skerryv1connect.NewRecipeControlServiceHandler(recipes, options...))
 	mux.Handle(skerryv1connect.NewRerunControlServiceHandler(recipes, options...))
 	mux.Handle(skerryv1connect.NewReplayControlServiceHandler(replay.Service{Store: s.store, Workspaces: s.workspaces, Borrow: c.Transfers.Borrow, Lease: lease}, options...))

@@ -686,7 +686,9 @@ type KeepRecipeRequest struct {
 	// For a directory: the snapshot that it was declared from.
 	DirectorySnapshot string `protobuf:"bytes,11,opt,name=directory_snapshot,json=directorySnapshot,proto3" json:"directory_snapshot,omitempty"`
 	// Keep no chain, for this reason.
-	NoChain       string `protobuf:"bytes,12,opt,name=no_chain,json=noChain,proto3" json:"no_chain,omitempty"`
+	NoChain string `protobuf:"bytes,12,opt,name=no_chain,json=noChain,proto3" json:"no_chain,omitempty"`
+	// The revisions that an earlier response asked for, as far as other runners have them.
+	Revisions     []*LentRevision `protobuf:"bytes,13,rep,name=revisions,proto3" json:"revisions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -805,6 +807,67 @@ func (x *KeepRecipeRequest) GetNoChain() string {
 	return ""
 }
 
+func (x *KeepRecipeRequest) GetRevisions() []*LentRevision {
+	if x != nil {
+		return x.Revisions
+	}
+	return nil
+}
+
+// LentRevision is a revision of an environment that stays on another runner.
+type LentRevision struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// From OfferEnvironment with for_recipe.
+	Record        []byte      `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	Source        *PullSource `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LentRevision) Reset() {
+	*x = LentRevision{}
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LentRevision) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LentRevision) ProtoMessage() {}
+
+func (x *LentRevision) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LentRevision.ProtoReflect.Descriptor instead.
+func (*LentRevision) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *LentRevision) GetRecord() []byte {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+func (x *LentRevision) GetSource() *PullSource {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
 // KeepRecipeResponse has either tree or missing.
 type KeepRecipeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -821,13 +884,16 @@ type KeepRecipeResponse struct {
 	Candidates []*ResultAuthor `protobuf:"bytes,7,rep,name=candidates,proto3" json:"candidates,omitempty"`
 	// The part of added_bytes that only the chain needs.
 	AddedChainBytes uint64 `protobuf:"varint,8,opt,name=added_chain_bytes,json=addedChainBytes,proto3" json:"added_chain_bytes,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// What its commands used, and this runner lacks. Repeat the call with the revisions, or after copying the images.
+	MissingRevisions []*EnvironmentUse `protobuf:"bytes,9,rep,name=missing_revisions,json=missingRevisions,proto3" json:"missing_revisions,omitempty"`
+	MissingImages    []string          `protobuf:"bytes,10,rep,name=missing_images,json=missingImages,proto3" json:"missing_images,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *KeepRecipeResponse) Reset() {
 	*x = KeepRecipeResponse{}
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[9]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -839,7 +905,7 @@ func (x *KeepRecipeResponse) String() string {
 func (*KeepRecipeResponse) ProtoMessage() {}
 
 func (x *KeepRecipeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[9]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -852,7 +918,7 @@ func (x *KeepRecipeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepRecipeResponse.ProtoReflect.Descriptor instead.
 func (*KeepRecipeResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *KeepRecipeResponse) GetTree() string {
@@ -911,11 +977,25 @@ func (x *KeepRecipeResponse) GetAddedChainBytes() uint64 {
 	return 0
 }
 
+func (x *KeepRecipeResponse) GetMissingRevisions() []*EnvironmentUse {
+	if x != nil {
+		return x.MissingRevisions
+	}
+	return nil
+}
+
+func (x *KeepRecipeResponse) GetMissingImages() []string {
+	if x != nil {
+		return x.MissingImages
+	}
+	return nil
+}
+
 var File_skerry_v1_runnerrecipe_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerrecipe_proto_rawDesc = "" +
 	"\n" +
-	"\x1cskerry/v1/runnerrecipe.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x19skerry/v1/execution.proto\x1a\x16skerry/v1/recipe.proto\x1a\x14skerry/v1/rule.proto\x1a\x1eskerry/v1/runnertransfer.proto\"\xb4\x01\n" +
+	"\x1cskerry/v1/runnerrecipe.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x16skerry/v1/recipe.proto\x1a\x14skerry/v1/rule.proto\x1a\x1eskerry/v1/runnertransfer.proto\"\xb4\x01\n" +
 	"\tRerunFork\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
@@ -966,7 +1046,7 @@ const file_skerry_v1_runnerrecipe_proto_rawDesc = "" +
 	"\x04path\x18\x06 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\x04path\"G\n" +
 	"\x13SearchInputResponse\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x18\n" +
-	"\aexpired\x18\x02 \x01(\bR\aexpired\"\x9a\x03\n" +
+	"\aexpired\x18\x02 \x01(\bR\aexpired\"\xd9\x03\n" +
 	"\x11KeepRecipeRequest\x12\x1b\n" +
 	"\trecipe_id\x18\x01 \x01(\tR\brecipeId\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
@@ -982,7 +1062,11 @@ const file_skerry_v1_runnerrecipe_proto_rawDesc = "" +
 	"\bany_path\x18\n" +
 	" \x01(\bB\x06\xea\x84\x1c\x02\b\aR\aanyPath\x125\n" +
 	"\x12directory_snapshot\x18\v \x01(\tB\x06\xea\x84\x1c\x02\b\bR\x11directorySnapshot\x12!\n" +
-	"\bno_chain\x18\f \x01(\tB\x06\xea\x84\x1c\x02\b\bR\anoChain\"\xa1\x02\n" +
+	"\bno_chain\x18\f \x01(\tB\x06\xea\x84\x1c\x02\b\bR\anoChain\x12=\n" +
+	"\trevisions\x18\r \x03(\v2\x17.skerry.v1.LentRevisionB\x06\xea\x84\x1c\x02\b\tR\trevisions\"e\n" +
+	"\fLentRevision\x12\x1e\n" +
+	"\x06record\x18\x01 \x01(\fB\x06\xea\x84\x1c\x02\b\tR\x06record\x125\n" +
+	"\x06source\x18\x02 \x01(\v2\x15.skerry.v1.PullSourceB\x06\xea\x84\x1c\x02\b\tR\x06source\"\x90\x03\n" +
 	"\x12KeepRecipeResponse\x12\x12\n" +
 	"\x04tree\x18\x01 \x01(\tR\x04tree\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1f\n" +
@@ -994,7 +1078,10 @@ const file_skerry_v1_runnerrecipe_proto_rawDesc = "" +
 	"\n" +
 	"candidates\x18\a \x03(\v2\x17.skerry.v1.ResultAuthorR\n" +
 	"candidates\x12*\n" +
-	"\x11added_chain_bytes\x18\b \x01(\x04R\x0faddedChainBytes2a\n" +
+	"\x11added_chain_bytes\x18\b \x01(\x04R\x0faddedChainBytes\x12F\n" +
+	"\x11missing_revisions\x18\t \x03(\v2\x19.skerry.v1.EnvironmentUseR\x10missingRevisions\x12%\n" +
+	"\x0emissing_images\x18\n" +
+	" \x03(\tR\rmissingImages2a\n" +
 	"\x14RecipeControlService\x12I\n" +
 	"\n" +
 	"KeepRecipe\x12\x1c.skerry.v1.KeepRecipeRequest\x1a\x1d.skerry.v1.KeepRecipeResponse2c\n" +
@@ -1016,7 +1103,7 @@ func file_skerry_v1_runnerrecipe_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runnerrecipe_proto_rawDescData
 }
 
-var file_skerry_v1_runnerrecipe_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_skerry_v1_runnerrecipe_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_skerry_v1_runnerrecipe_proto_goTypes = []any{
 	(*RerunFork)(nil),             // 0: skerry.v1.RerunFork
 	(*ReplayChangeRequest)(nil),   // 1: skerry.v1.ReplayChangeRequest
@@ -1027,45 +1114,50 @@ var file_skerry_v1_runnerrecipe_proto_goTypes = []any{
 	(*SearchInputRequest)(nil),    // 6: skerry.v1.SearchInputRequest
 	(*SearchInputResponse)(nil),   // 7: skerry.v1.SearchInputResponse
 	(*KeepRecipeRequest)(nil),     // 8: skerry.v1.KeepRecipeRequest
-	(*KeepRecipeResponse)(nil),    // 9: skerry.v1.KeepRecipeResponse
-	(*PullSource)(nil),            // 10: skerry.v1.PullSource
-	(*ChainStep)(nil),             // 11: skerry.v1.ChainStep
-	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
-	(*FileList)(nil),              // 13: skerry.v1.FileList
-	(*Difference)(nil),            // 14: skerry.v1.Difference
-	(*RerunArtifactRequest)(nil),  // 15: skerry.v1.RerunArtifactRequest
-	(*StepResult)(nil),            // 16: skerry.v1.StepResult
-	(*Execution)(nil),             // 17: skerry.v1.Execution
-	(*ResultAuthor)(nil),          // 18: skerry.v1.ResultAuthor
+	(*LentRevision)(nil),          // 9: skerry.v1.LentRevision
+	(*KeepRecipeResponse)(nil),    // 10: skerry.v1.KeepRecipeResponse
+	(*PullSource)(nil),            // 11: skerry.v1.PullSource
+	(*ChainStep)(nil),             // 12: skerry.v1.ChainStep
+	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
+	(*FileList)(nil),              // 14: skerry.v1.FileList
+	(*Difference)(nil),            // 15: skerry.v1.Difference
+	(*RerunArtifactRequest)(nil),  // 16: skerry.v1.RerunArtifactRequest
+	(*StepResult)(nil),            // 17: skerry.v1.StepResult
+	(*Execution)(nil),             // 18: skerry.v1.Execution
+	(*ResultAuthor)(nil),          // 19: skerry.v1.ResultAuthor
+	(*EnvironmentUse)(nil),        // 20: skerry.v1.EnvironmentUse
 }
 var file_skerry_v1_runnerrecipe_proto_depIdxs = []int32{
-	10, // 0: skerry.v1.RerunFork.source:type_name -> skerry.v1.PullSource
+	11, // 0: skerry.v1.RerunFork.source:type_name -> skerry.v1.PullSource
 	0,  // 1: skerry.v1.ReplayChangeRequest.fork:type_name -> skerry.v1.RerunFork
-	11, // 2: skerry.v1.ReplayChangeRequest.step:type_name -> skerry.v1.ChainStep
-	12, // 3: skerry.v1.ReplayChangeRequest.chain_started:type_name -> google.protobuf.Timestamp
-	13, // 4: skerry.v1.ReplayChangeResponse.written:type_name -> skerry.v1.FileList
-	13, // 5: skerry.v1.ReplayChangeResponse.hidden:type_name -> skerry.v1.FileList
+	12, // 2: skerry.v1.ReplayChangeRequest.step:type_name -> skerry.v1.ChainStep
+	13, // 3: skerry.v1.ReplayChangeRequest.chain_started:type_name -> google.protobuf.Timestamp
+	14, // 4: skerry.v1.ReplayChangeResponse.written:type_name -> skerry.v1.FileList
+	14, // 5: skerry.v1.ReplayChangeResponse.hidden:type_name -> skerry.v1.FileList
 	0,  // 6: skerry.v1.CompareRerunRequest.fork:type_name -> skerry.v1.RerunFork
-	11, // 7: skerry.v1.CompareRerunRequest.step:type_name -> skerry.v1.ChainStep
-	13, // 8: skerry.v1.CompareRerunResponse.differing:type_name -> skerry.v1.FileList
-	14, // 9: skerry.v1.CompareRerunResponse.differences:type_name -> skerry.v1.Difference
-	15, // 10: skerry.v1.RerunProgress.request:type_name -> skerry.v1.RerunArtifactRequest
-	16, // 11: skerry.v1.RerunProgress.results:type_name -> skerry.v1.StepResult
-	17, // 12: skerry.v1.KeepRecipeRequest.executions:type_name -> skerry.v1.Execution
-	18, // 13: skerry.v1.KeepRecipeResponse.candidates:type_name -> skerry.v1.ResultAuthor
-	8,  // 14: skerry.v1.RecipeControlService.KeepRecipe:input_type -> skerry.v1.KeepRecipeRequest
-	6,  // 15: skerry.v1.RerunControlService.SearchInput:input_type -> skerry.v1.SearchInputRequest
-	1,  // 16: skerry.v1.ReplayControlService.ReplayChange:input_type -> skerry.v1.ReplayChangeRequest
-	3,  // 17: skerry.v1.ReplayControlService.CompareRerun:input_type -> skerry.v1.CompareRerunRequest
-	9,  // 18: skerry.v1.RecipeControlService.KeepRecipe:output_type -> skerry.v1.KeepRecipeResponse
-	7,  // 19: skerry.v1.RerunControlService.SearchInput:output_type -> skerry.v1.SearchInputResponse
-	2,  // 20: skerry.v1.ReplayControlService.ReplayChange:output_type -> skerry.v1.ReplayChangeResponse
-	4,  // 21: skerry.v1.ReplayControlService.CompareRerun:output_type -> skerry.v1.CompareRerunResponse
-	18, // [18:22] is the sub-list for method output_type
-	14, // [14:18] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	12, // 7: skerry.v1.CompareRerunRequest.step:type_name -> skerry.v1.ChainStep
+	14, // 8: skerry.v1.CompareRerunResponse.differing:type_name -> skerry.v1.FileList
+	15, // 9: skerry.v1.CompareRerunResponse.differences:type_name -> skerry.v1.Difference
+	16, // 10: skerry.v1.RerunProgress.request:type_name -> skerry.v1.RerunArtifactRequest
+	17, // 11: skerry.v1.RerunProgress.results:type_name -> skerry.v1.StepResult
+	18, // 12: skerry.v1.KeepRecipeRequest.executions:type_name -> skerry.v1.Execution
+	9,  // 13: skerry.v1.KeepRecipeRequest.revisions:type_name -> skerry.v1.LentRevision
+	11, // 14: skerry.v1.LentRevision.source:type_name -> skerry.v1.PullSource
+	19, // 15: skerry.v1.KeepRecipeResponse.candidates:type_name -> skerry.v1.ResultAuthor
+	20, // 16: skerry.v1.KeepRecipeResponse.missing_revisions:type_name -> skerry.v1.EnvironmentUse
+	8,  // 17: skerry.v1.RecipeControlService.KeepRecipe:input_type -> skerry.v1.KeepRecipeRequest
+	6,  // 18: skerry.v1.RerunControlService.SearchInput:input_type -> skerry.v1.SearchInputRequest
+	1,  // 19: skerry.v1.ReplayControlService.ReplayChange:input_type -> skerry.v1.ReplayChangeRequest
+	3,  // 20: skerry.v1.ReplayControlService.CompareRerun:input_type -> skerry.v1.CompareRerunRequest
+	10, // 21: skerry.v1.RecipeControlService.KeepRecipe:output_type -> skerry.v1.KeepRecipeResponse
+	7,  // 22: skerry.v1.RerunControlService.SearchInput:output_type -> skerry.v1.SearchInputResponse
+	2,  // 23: skerry.v1.ReplayControlService.ReplayChange:output_type -> skerry.v1.ReplayChangeResponse
+	4,  // 24: skerry.v1.ReplayControlService.CompareRerun:output_type -> skerry.v1.CompareRerunResponse
+	21, // [21:25] is the sub-list for method output_type
+	17, // [17:21] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerrecipe_proto_init() }
@@ -1074,6 +1166,7 @@ func file_skerry_v1_runnerrecipe_proto_init() {
 		return
 	}
 	file_skerry_v1_artifact_proto_init()
+	file_skerry_v1_environment_proto_init()
 	file_skerry_v1_execution_proto_init()
 	file_skerry_v1_recipe_proto_init()
 	file_skerry_v1_rule_proto_init()
@@ -1084,7 +1177,7 @@ func file_skerry_v1_runnerrecipe_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runnerrecipe_proto_rawDesc), len(file_skerry_v1_runnerrecipe_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -1935,7 +1935,9 @@ type OfferEnvironmentRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	EnvironmentId string                 `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
 	// Empty: the head.
-	RevisionId    string `protobuf:"bytes,2,opt,name=revision_id,json=revisionId,proto3" json:"revision_id,omitempty"`
+	RevisionId string `protobuf:"bytes,2,opt,name=revision_id,json=revisionId,proto3" json:"revision_id,omitempty"`
+	// The response's record is for a LentRevision.
+	ForRecipe     bool `protobuf:"varint,3,opt,name=for_recipe,json=forRecipe,proto3" json:"for_recipe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1982,6 +1984,13 @@ func (x *OfferEnvironmentRequest) GetRevisionId() string {
 		return x.RevisionId
 	}
 	return ""
+}
+
+func (x *OfferEnvironmentRequest) GetForRecipe() bool {
+	if x != nil {
+		return x.ForRecipe
+	}
+	return false
 }
 
 type OfferEnvironmentResponse struct {
@@ -2327,11 +2336,13 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x17FenceWorkspacesResponse\x124\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x14.skerry.v1.WorkspaceR\n" +
-	"workspaces\"a\n" +
+	"workspaces\"\x88\x01\n" +
 	"\x17OfferEnvironmentRequest\x12%\n" +
 	"\x0eenvironment_id\x18\x01 \x01(\tR\renvironmentId\x12\x1f\n" +
 	"\vrevision_id\x18\x02 \x01(\tR\n" +
-	"revisionId\"r\n" +
+	"revisionId\x12%\n" +
+	"\n" +
+	"for_recipe\x18\x03 \x01(\bB\x06\xea\x84\x1c\x02\b\tR\tforRecipe\"r\n" +
 	"\x18OfferEnvironmentResponse\x12\x16\n" +
 	"\x06record\x18\x01 \x01(\fR\x06record\x12\x12\n" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\x12*\n" +

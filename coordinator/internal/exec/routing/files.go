@@ -20,6 +20,7 @@ type FileService struct {
 	rpc.UnimplementedFileServiceHandler // forwarded by rule
 	Store                               statestore.Store
 	Router                              *Router
+	Executions                          ExecutionRouter
 	TraceArtifacts                      func(auth.Identity, state.Reader, *skerryv1.FileOrigin)
 }
 

@@ -1,8 +1,10 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 	"path"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -24,6 +26,9 @@ func (s *FileService) GetFileProvenance(ctx context.Context, req *connect.Reques
 	if err != nil {
 		return nil, err
 	}
+	if to.Workspace.GetVisitHome() != "" {
+		s.addAuthors(ctx, res.Msg.GetRevisions())
+	}
 	view := s.Store.Read()
 	for _, r := range res.Msg.GetRevisions() {
 		if t := r.GetTransfer(); t != nil {
@@ -32,6 +37,34 @@ func (s *FileService) GetFileProvenance(ctx context.Context, req *connect.Reques
 		s.TraceArtifacts(auth.Caller(ctx), view, r)
 	}
 	return res, nil
+}
+
+// addAuthors describes the executions that a visited runner has no record of, because they ran before the visit.
+func (s *FileService) addAuthors(ctx context.Context, origins []*skerryv1.FileOrigin) {
+	known := map[string]*skerryv1.ExecutionOrigin{}
+	find := func(id string) *skerryv1.ExecutionOrigin {
+		if _, asked := known[id]; !asked {
+			known[id] = nil
+			if e, err := s.Executions.Read(ctx, id, 0); err == nil {
+				known[id] = &skerryv1.ExecutionOrigin{ExecutionId: id, Command: e.GetCommand(), Environment: e.GetEnvironment(), Runner: e.GetRunner(), State: e.GetState()}
+			}
+		}
+		return known[id]
+	}
+	for _, o := range origins {
+		for i, other := range o.GetOverlapping() {
+			if other.GetState() == "" {
+				o.Overlapping[i] = cmp.Or(find(other.GetExecutionId()), other)
+			}
+		}
+		if o.GetExecution() != nil || !slices.Contains(o.GetExpired(), "execution") {
+			continue
+		}
+		o.Execution = find(o.GetRevision().GetRevision().GetSource())
+		if o.Execution != nil {
+			o.Expired = nil
+		}
+	}
 }
 
 // traceTransfer adds where a transfer into a workspace took the file at p from.

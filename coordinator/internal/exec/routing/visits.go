@@ -186,7 +186,7 @@ func (c *Router) Recall(ctx context.Context, sel *skerryv1.WorkspaceSelector) er
 // Only the home has all of them, so a visit that is idle ends first.
 func (c *Router) RouteRecords(ctx context.Context, sel *skerryv1.WorkspaceSelector) (Target, error) {
 	if ws := c.selected(ctx, sel); ws != nil {
-		_ = c.Visits.Recall(ctx, ws, true) // a busy one has the records of its visit
+		_ = c.Visits.Recall(ctx, ws, true) // the caller supplies a busy one with the home's records
 	}
 	return c.routeExisting(ctx, sel)
 }

@@ -33,7 +33,7 @@ const (
 	// maxCommandText limits the command in the response to a declaration.
 	maxCommandText = 1000
 	// maxRecordBytes limits the records of executions that are sent to a runner, and maxRounds the calls.
-	maxRecordBytes, maxRounds = 3 << 20, 3
+	maxRecordBytes, maxRounds = 3 << 20, 5
 )
 
 // add gives a version that was just declared its recipe, or records why it has none. The version
@@ -143,19 +143,52 @@ func (r Recipes) fitsTwice(ctx context.Context, v *raftlogv1.ArtifactVersion, si
 	return fitsProject && 2*size <= r.StorageLeft(ctx) && r.Artifacts.artifactShare(auth.Caller(ctx), twice) == nil
 }
 
-// ask supplies the records that the runner lacks, because the workspace has moved since. The runner
-// asks for the author's first, and then for those of the chain.
+// ask supplies what the runner lacks, because the workspace has moved since. The runner asks for the
+// author's record, then for its software, and then for the same of the chain.
 func (r Recipes) ask(ctx context.Context, to routing.Target, req *skerryv1.KeepRecipeRequest) (*skerryv1.KeepRecipeResponse, error) {
 	keep := rpc.NewRecipeControlServiceClient(to.Link.Conn, link.BaseURL, wire.ClientOptions()...).KeepRecipe
+	tried := map[string]bool{}
 	for round := 1; ; round++ {
 		res, err := routing.Forward(ctx, to, req, keep, routing.Repeatable)
 		if err != nil {
 			return nil, err
 		}
-		if round == maxRounds || !r.addRecords(ctx, req, res.Msg.GetUnknownExecutions()) {
+		if round == maxRounds {
+			return res.Msg, nil
+		}
+		records := r.addRecords(ctx, req, res.Msg.GetUnknownExecutions())
+		software := r.addSoftware(ctx, to, req, res.Msg, tried)
+		if !records && !software {
 			return res.Msg, nil
 		}
 	}
+}
+
+// addSoftware reports whether it has supplied any revision or image. It tries each only once, and notes that in tried.
+// A shared environment stays at home during a visit, and an image stays on the runner that used it.
+func (r Recipes) addSoftware(ctx context.Context, to routing.Target, req *skerryv1.KeepRecipeRequest, lacks *skerryv1.KeepRecipeResponse, tried map[string]bool) (added bool) {
+	if r.Artifacts.Store.Read().PoolRunner(to.Link.Name) {
+		return false
+	}
+	for _, id := range lacks.GetMissingImages() {
+		if !tried[id] {
+			tried[id] = true
+			err := r.Images(ctx, to, id)
+			added = added || err == nil
+		}
+	}
+	for _, use := range lacks.GetMissingRevisions() {
+		if tried[use.GetRevisionId()] || to.Workspace.GetVisitHome() == "" {
+			continue
+		}
+		tried[use.GetRevisionId()] = true
+		lent, err := r.Lend(ctx, to, use)
+		if err == nil && proto.Size(req)+proto.Size(lent) <= maxRecordBytes {
+			req.Revisions = append(req.Revisions, lent)
+			added = true
+		}
+	}
+	return added
 }
 
 // addRecords reports whether it added any. An execution whose record is unreachable stays without its command.

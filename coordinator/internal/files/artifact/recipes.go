@@ -28,6 +28,9 @@ type Recipes struct {
 	Artifacts *Service
 	// Execution reads a record of the caller or a descendant, on whichever runner has it.
 	Execution func(ctx context.Context, id string, waitMS uint32) (*skerryv1.Execution, error)
+	// Lend lets a runner read a revision that another has. Images copies an image to a runner.
+	Lend   func(ctx context.Context, to routing.Target, use *skerryv1.EnvironmentUse) (*skerryv1.LentRevision, error)
+	Images routing.EnsureImage
 	// StorageLeft returns the bytes that the caller's storage quotas still allow.
 	StorageLeft func(ctx context.Context) uint64
 }

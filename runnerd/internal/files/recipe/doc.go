@@ -25,7 +25,8 @@
 //
 // A recipe is made when its file is declared, from the workspace's history and the execution's
 // record. Commands therefore cost nothing extra, and a file must be declared before that history
-// expires.
+// expires. A runner names the records, revisions and images that it lacks, and the coordinator supplies
+// them from other runners, so that a visit does not change a recipe.
 //
 // # Finding the author
 //

@@ -24,12 +24,20 @@ type Keeper struct {
 	// Environments and Images are nil if the runner has none.
 	Environments *envmgr.Service
 	Images       *imagestore.Store
+	// Borrow fetches a tree from another runner, and keeps it in the store until release.
+	Borrow func(context.Context, cas.Digest, *skerryv1.PullSource) (route string, release func(), err error)
 }
 
 // KeepRecipe implements RecipeControlService.
 func (k Keeper) KeepRecipe(ctx context.Context, req *connect.Request[skerryv1.KeepRecipeRequest]) (*connect.Response[skerryv1.KeepRecipeResponse], error) {
 	records := newRecordSet(k.Executions, req.Msg.GetAgent(), req.Msg.GetExecutions())
-	out, err := k.keep(ctx, req.Msg, records)
+	used := software{keeper: k, agent: req.Msg.GetAgent(), environments: map[string]*envmgr.Portable{}, images: map[string]cas.Digest{}, uses: map[string]*skerryv1.EnvironmentUse{}}
+	release, err := used.borrow(ctx, req.Msg.GetRevisions())
+	defer release()
+	if err != nil {
+		return nil, err
+	}
+	out, err := k.keep(ctx, req.Msg, records, used)
 	if none, ok := errors.AsType[*noRecipeError](err); ok {
 		out, err = &skerryv1.KeepRecipeResponse{Missing: none.why, Candidates: none.candidates}, nil
 	}
@@ -37,10 +45,11 @@ func (k Keeper) KeepRecipe(ctx context.Context, req *connect.Request[skerryv1.Ke
 		return nil, err
 	}
 	out.UnknownExecutions = records.unknown
+	used.reportMissing(out)
 	return connect.NewResponse(out), nil
 }
 
-func (k Keeper) keep(ctx context.Context, req *skerryv1.KeepRecipeRequest, records *recordSet) (*skerryv1.KeepRecipeResponse, error) {
+func (k Keeper) keep(ctx context.Context, req *skerryv1.KeepRecipeRequest, records *recordSet, used software) (*skerryv1.KeepRecipeResponse, error) {
 	pin, err := artifacts.Pin(req.GetRecipeId())
 	if err != nil {
 		return nil, err
@@ -62,7 +71,7 @@ func (k Keeper) keep(ctx context.Context, req *skerryv1.KeepRecipeRequest, recor
 	if err != nil {
 		return nil, err
 	}
-	c, err := k.collect(ctx, s, made, req, records)
+	c, err := k.collect(ctx, s, made, req, records, used)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +113,7 @@ func (k Keeper) newSearch(ctx context.Context, w *workspace.Workspace, req *sker
 }
 
 // collect gathers the parts of a recipe.
-func (k Keeper) collect(ctx context.Context, s search, made authorship, req *skerryv1.KeepRecipeRequest, records *recordSet) (Contents, error) {
+func (k Keeper) collect(ctx context.Context, s search, made authorship, req *skerryv1.KeepRecipeRequest, records *recordSet, used software) (Contents, error) {
 	if made.file.path != req.GetPath() && !req.GetAnyPath() {
 		return Contents{}, noRecipe("it was moved or copied, which the coordinators are too old to follow; upgrade them and declare the file again")
 	}
@@ -112,7 +121,6 @@ func (k Keeper) collect(ctx context.Context, s search, made authorship, req *ske
 	if err != nil {
 		return Contents{}, err
 	}
-	used := software{keeper: k, agent: req.GetAgent(), environments: map[string]*envmgr.Portable{}, images: map[string]cas.Digest{}}
 	c, ok, err := used.recipeOf(ctx, made.record)
 	if err == nil && !ok {
 		err = noRecipe(environmentExpired + runAgain)

@@ -31,6 +31,8 @@ type software struct {
 	// environments are by revision, and images by id. Those that are gone are zero.
 	environments map[string]*envmgr.Portable
 	images       map[string]cas.Digest
+	// uses has the revisions that were asked for, by id.
+	uses map[string]*skerryv1.EnvironmentUse
 }
 
 // recipeOf describes an execution, and finds its environment and image. It reports false if the former is gone.
@@ -47,6 +49,7 @@ func (s software) recipeOf(ctx context.Context, e *skerryv1.Execution) (c Conten
 	if use == nil {
 		return c, true, nil
 	}
+	s.uses[use.GetRevisionId()] = use
 	c.Environment, err = s.environment(ctx, use.GetRevisionId())
 	c.Recipe.EnvironmentByName = c.Environment == nil && starter.Is(use.GetName()) // a starter stays on the runner that built it
 	return c, c.Environment != nil || c.Recipe.GetEnvironmentByName(), err
@@ -82,8 +85,7 @@ func (s software) environment(ctx context.Context, revision string) (*envmgr.Por
 	case err != nil:
 		return nil, err
 	default:
-		env.Head, rev.Shared = rev.ID, false
-		s.environments[revision] = &envmgr.Portable{Environment: env, Revisions: []envmgr.Revision{rev}}
+		s.environments[revision] = OneRevision(env, rev)
 	}
 	return s.environments[revision], nil
 }
