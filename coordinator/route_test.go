@@ -100,8 +100,13 @@ func TestSelectors(t *testing.T) {
 			t.Fatal(err)
 		}
 		stopSecond := k.run(newNamed("r2"))
+		if none, err := list(ann, "", "r2"); none != "" || err != nil {
+			t.Fatalf("a read has created workspace %s on r2, %v", none, err)
+		}
+		onSecond := &skerryv1.RunShellRequest{Command: "true", Options: &skerryv1.RunOptions{Runner: "r2"}}
+		must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), connect.NewRequest(onSecond)))
 		second, err := list(ann, "", "r2")
-		if err != nil || second == mine {
+		if err != nil || second == "" || second == mine {
 			t.Fatalf("workspace %s on r2, %v", second, err)
 		}
 		tests := []struct {
