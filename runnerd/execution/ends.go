@@ -86,7 +86,7 @@ func executionEnds(page []journal.End) []*skerryv1.ExecutionEnd {
 		_, notStep := ids.Parse(ids.Revision, r.Workspace)
 		notice := strings.Join(outcome.DeviceNotices(r), "; ")
 		reported := instancerecord.IsLease(r) && r.GetVerdict().GetOwner() != ending.Cluster && notice == "" // by skerry-lease
-		verdict := cmp.Or(r.GetVerdict(), &skerryv1.Verdict{}) // an erased execution has none
+		verdict := cmp.Or(r.GetVerdict(), &skerryv1.Verdict{})                                               // an erased execution has none
 		out = append(out, &skerryv1.ExecutionEnd{Seq: end.Seq, ExecutionId: r.Id, Agent: r.Agent, State: r.State, Step: notStep == nil || r.RankOf != nil || reported, Rank: verdict.Rank,
 			Verdict: cmp.Or(r.GetVerdict().GetReason(), r.GetVerdict().GetKind()), ExitCode: verdict.ExitCode, Command: commandText(r.GetCommand()), Ended: r.GetTimes().GetEnded(),
 			Fault: faultOf(r.GetVerdict()), DeviceNotice: notice})

@@ -35,7 +35,8 @@ func (s held) HoldExecution(ctx context.Context, req *connect.Request[skerryv1.H
 	}
 	out := &skerryv1.HoldExecutionResponse{Known: true}
 	if why := req.Header().Get(skerryv1.HeaderOnlyKnown); why == "" {
-		if out.Settings, err = s.resolve(ctx, req.Msg.GetHeld()); err != nil {
+		out.Settings, err = s.resolve(ctx, req.Msg.GetHeld())
+		if err != nil {
 			return nil, err
 		}
 		if req.Msg.GetHeld().Defaults != nil { // a pool's request has none of this

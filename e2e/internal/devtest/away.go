@@ -59,8 +59,10 @@ func visitsFile(clusterDir string) string { return filepath.Join(clusterDir, "vi
 func (*away) runnerEnv() []string { return nil }
 
 func (a *away) beforeCall(call *http.Request) error {
-	if a.t.Context().Err() != nil { // the test cleans up
+	select {
+	case <-a.t.Context().Done(): // the test cleans up
 		return nil
+	default:
 	}
 	if a.second == nil && mayStartCommand(call) {
 		if err := a.join(); err != nil {

@@ -49,7 +49,7 @@ func cutOutsideReferences(text, chars string) (before, after string, found bool)
 func usesVariable(text string) bool {
 	for _, reference := range strings.Split(text, "$")[1:] {
 		end := strings.IndexAny(reference, " \t:)}")
-		isCall := end > 1 && (reference[end] == ' ' || reference[end] == '\t')
+		isCall := end > 1 && strings.ContainsRune(" \t", rune(reference[end]))
 		if !isCall {
 			return true
 		}

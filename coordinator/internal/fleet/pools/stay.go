@@ -211,7 +211,8 @@ func (v *visitor) goHome(ctx context.Context, view state.Reader, l *visitLine) b
 	schedule := links.Schedule(view.Runner(ws.GetRunner()), there)
 	wanted := s.recalls > 0 || routing.Migrating(view.Runner(home)) || schedule != "" && schedule != skerryv1.RunnerCordoned
 	lingers := time.Since(s.idleSince) < linger && !v.finder.placer.TestVisits.Return()
-	if !wanted && (len(l.waiting) > 0 || lingers) {
+	stillUseful := len(l.waiting) > 0 || lingers
+	if stillUseful && !wanted {
 		return false
 	}
 	if !s.ready(home) {

@@ -80,7 +80,10 @@ func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerr
 	}
 	held := routing.Admission{Held: true, Checkable: c.home && !away || slices.Contains(c.visits, ws.GetRunner())}
 	preferred := slices.Contains(c.visits, v.finder.placer.TestVisits.Runner())
-	if away || preferred || !c.home || !need.GetConcurrent() && v.Waits(ctx, ws) {
+	if away || preferred || !c.home {
+		return held, nil
+	}
+	if !need.GetConcurrent() && v.Waits(ctx, ws) {
 		return held, nil
 	}
 	if need.GetNpus() == 0 || !v.scheduler.Orders(home) {
