@@ -69,6 +69,8 @@ func TestMCPRunCode(t *testing.T) {
 	devtest.Succeed(t, m.API().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: x.ID})
 	run(count, `"idempotency_key":"step",`, "n is 1")
 	x.Resume()
+	run("open('/tmp/early', 'w').close()", `"wait_ms":0,`)
+	x.Prints("timeout 60 sh -c 'until [ -e /tmp/early ]; do sleep 0.1; done'", "")
 	run("2 * 21", "", "\n42\n")
 
 	s.Answers("run_code", `{"code":"1"}`, "instance_start")

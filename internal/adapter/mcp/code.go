@@ -22,6 +22,9 @@ var codeTools = []tool{{
 	handler: typed(runCode),
 }}
 
+// serverCheckMS is ample time for a call to find out that its instance has no kernel server.
+const serverCheckMS = 10_000
+
 func runCode(ctx context.Context, c Clients, a struct {
 	Code     string  `json:"code" max:"20000" jsonschema:"Code, at most 20000 characters."`
 	Language string  `json:"language,omitempty" jsonschema:"python (the default), r, or the language of another installed kernel."`
@@ -54,6 +57,10 @@ func runCode(ctx context.Context, c Clients, a struct {
 			passOn(ctx, c.Executions, key, began)
 		}
 		return e, err
+	}
+	// A call that returns before it has found no server would never run. If the start fails, the call reports why, or is a repeat.
+	if withinMaxWait(ctx, *cmp.Or(a.Wait, new(uint32(longestStepMS)))) < serverCheckMS {
+		_ = kernels.Start(ctx, skerryv1connect.NewExecutionServiceClient(c.API.Connection()), a.Instance)
 	}
 	e, err := call(key)
 	if err == nil && e.GetVerdict().GetExitCode() == kernels.NoServer {
