@@ -29,12 +29,15 @@ func (t *timing) followRecipes() {
 	}
 	current := except(targets, t.rebuiltAtDest(targets))
 	outdatedByCopy := t.project.targets.NewerPrerequisites(atSource, t.plannedTimes())
+	// A prerequisite that an earlier sync has renewed is newer only at the destination.
+	outdatedAtSource := t.project.targets.NewerPrerequisites(atSource, t.sourceTimes())
 	mayBeOutdated := t.mayBeOutdated(atSource)
 	var missed []*step
 	for file, s := range current {
 		isEqual := s.from != nil && s.from.version().same(s.to.version())
+		isOutdated := !outdatedByCopy[file].IsZero() && !outdatedAtSource[file].IsZero()
 		switch {
-		case isEqual && !outdatedByCopy[file].IsZero():
+		case isEqual && isOutdated:
 			s.time = s.from.modified
 		case !isEqual, mayBeOutdated[file]:
 			missed = append(missed, s)
@@ -44,7 +47,7 @@ func (t *timing) followRecipes() {
 }
 
 // targetsNewerAtDest returns the kept and the equal targets that the destination has written last, by their paths in the project.
-// They include those that the source lacks, if rsync would delete them.
+// They include those that the source lacks, if rsync would delete them. A directory is such a target if the sync keeps a file in it.
 func (t *timing) targetsNewerAtDest() map[string]*step {
 	candidates := slices.Concat(t.keptOutputs(), t.shared)
 	for _, at := range t.report.Edited {
@@ -54,14 +57,33 @@ func (t *timing) targetsNewerAtDest() map[string]*step {
 	}
 	targets := map[string]*step{}
 	for _, s := range candidates {
-		if s.to == nil || !s.to.mode.IsRegular() || !t.project.names(s.path) {
+		if s.to == nil || !s.to.mode.IsRegular() {
 			continue
 		}
-		if s.from == nil || s.to.modified.After(s.from.modified) {
+		if s.from != nil && !s.to.modified.After(s.from.modified) {
+			continue
+		}
+		if !t.project.names(s.path) {
+			s = t.directoryTarget(s)
+		}
+		if s != nil {
 			targets[path.Join(t.project.synced, s.path)] = s
 		}
 	}
 	return targets
+}
+
+// directoryTarget returns the nearest target above a kept file. It returns nil if there is none, or the file is equal on both sides.
+func (t *timing) directoryTarget(file *step) *step {
+	if file.from != nil && file.from.version().same(file.to.version()) {
+		return nil
+	}
+	for dir := path.Dir(file.path); dir != "."; dir = path.Dir(dir) {
+		if t.project.names(dir) {
+			return &step{path: dir, to: t.dest.top.at(dir)}
+		}
+	}
+	return nil
 }
 
 // rebuiltAtDest returns those of some targets that known rules outdate after the sync, directly or through each other.
