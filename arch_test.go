@@ -148,7 +148,7 @@ var coordinatorParts = map[string][]string{
 	"membership":  {"raft", "auth", "consensus", "links"},
 	"defaults":    {"auth"},
 	"routing":     {"auth", "defaults", "links"},
-	"runners":     {"auth", "links", "routing"},
+	"runners":     {"audit", "auth", "links", "routing"},
 	"images":      {"audit", "auth", "links", "records", "routing"},
 	"transfer":    {"auth", "links", "routing"},
 	"replication": {"auth", "links", "routing", "scheduler"},

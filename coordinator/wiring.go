@@ -142,7 +142,7 @@ func (c *Coordinator) wireCluster() {
 func (c *Coordinator) wireRunners() {
 	c.seen = &inbox.Seen{}
 	c.history = newHistory(c)
-	c.placer = &routing.Placer{Store: c.node, Links: c.links, Policy: c.cfg.Placement.Policy, TestVisits: scheduler.TestVisitsFromEnv(c.logger)}
+	c.placer = &routing.Placer{Store: c.node, Links: c.links, Policy: c.cfg.Placement.Policy, TestVisits: routing.TestVisitsFromEnv(c.logger)}
 	c.router = &routing.Router{Store: c.node, Links: c.links, Placer: c.placer}
 	c.grants = &transfer.Grants{Store: c.node, Links: c.links, Logger: c.logger}
 	c.director = &transfer.Director{Store: c.node, Links: c.links, Grants: c.grants, Logger: c.logger, Started: make(chan struct{}, 1)}

@@ -59,7 +59,9 @@ func runCode(ctx context.Context, c Clients, a struct {
 		return e, err
 	}
 	// A call that returns before it has found no server would never run. If the start fails, the call reports why, or is a repeat.
-	if withinMaxWait(ctx, *cmp.Or(a.Wait, new(uint32(longestStepMS)))) < serverCheckMS {
+	returnsEarly := a.Wait != nil && *a.Wait < serverCheckMS
+	clientCanWait := withinMaxWait(ctx, serverCheckMS) == serverCheckMS
+	if returnsEarly && clientCanWait {
 		_ = kernels.Start(ctx, skerryv1connect.NewExecutionServiceClient(c.API.Connection()), a.Instance)
 	}
 	e, err := call(key)

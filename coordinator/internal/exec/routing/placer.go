@@ -13,7 +13,6 @@ import (
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/fleet/fit"
 	"skerry.internal/coordinator/internal/fleet/links"
-	"skerry.internal/coordinator/internal/fleet/scheduler"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/resources"
@@ -28,7 +27,7 @@ type Placer struct {
 	Links  links.Directory
 	Policy string
 	// TestVisits may name a runner that only takes visits.
-	TestVisits scheduler.TestVisits
+	TestVisits TestVisits
 
 	rankings rankings
 }

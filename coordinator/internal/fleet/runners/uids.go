@@ -5,6 +5,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/access/audit"
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -25,6 +26,9 @@ func (u UIDs) AssignUID(ctx context.Context, req *connect.Request[skerryv1.Assig
 	op := &raftlogv1.AssignUID{First: m.GetFirst(), End: m.GetEnd(), LocalEnd: m.GetLocalEnd(), LowestAssigned: m.GetLowestAssigned()}
 	op.Agent = view.Agent(m.GetAgent()).GetName() // an unknown name stays out of the log
 	plan := view.PlanUID(op)
+	if op.GetAgent() == "" || plan.Recorded() { // a runner reports at each connection
+		audit.Unchanged(ctx)
+	}
 	if !plan.Recorded() {
 		if _, err := u.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_AssignUid{AssignUid: op}}); err != nil {
 			return nil, err

@@ -21,6 +21,7 @@ def ask(port: int, request: dict[str, Any]) -> Iterator[dict[str, Any]]:
     try:
         connection = socket.create_connection(("127.0.0.1", port))
     except ConnectionRefusedError:
+        print("the kernel had not started, so nothing ran; repeat the call", file=sys.stderr)
         sys.exit(NO_SERVER)
     with connection:
         connection.sendall(json.dumps(request).encode() + b"\n")

@@ -1,4 +1,4 @@
-package scheduler
+package routing
 
 import (
 	"log/slog"
