@@ -32,11 +32,13 @@ func (t *timing) followRecipes() {
 	// A prerequisite that an earlier sync has renewed is newer only at the destination.
 	outdatedAtSource := t.project.targets.NewerPrerequisites(atSource, t.sourceTimes())
 	mayBeOutdated := t.mayBeOutdated(atSource)
+	hasPrerequisites := t.mayBeOutdated(withoutTimes(current))
 	var missed []*step
 	for file, s := range current {
 		isEqual := s.from != nil && s.from.version().same(s.to.version())
 		isOutdated := !outdatedByCopy[file].IsZero() && !outdatedAtSource[file].IsZero()
 		switch {
+		case s.to.isDir() && !hasPrerequisites[file]: // its recipe only creates it
 		case isEqual && isOutdated:
 			s.time = s.from.modified
 		case !isEqual, mayBeOutdated[file]:
@@ -57,14 +59,17 @@ func (t *timing) targetsNewerAtDest() map[string]*step {
 	}
 	targets := map[string]*step{}
 	for _, s := range candidates {
-		if s.to == nil || !s.to.mode.IsRegular() {
+		if s.to == nil {
 			continue
 		}
 		if s.from != nil && !s.to.modified.After(s.from.modified) {
 			continue
 		}
-		if !t.project.names(s.path) {
+		switch {
+		case !t.project.names(s.path):
 			s = t.directoryTarget(s)
+		case !s.to.mode.IsRegular(): // it only gets a warning
+			s = &step{path: s.path, to: s.to}
 		}
 		if s != nil {
 			targets[path.Join(t.project.synced, s.path)] = s
@@ -75,7 +80,8 @@ func (t *timing) targetsNewerAtDest() map[string]*step {
 
 // directoryTarget returns the nearest target above a kept file. It returns nil if there is none, or the file is equal on both sides.
 func (t *timing) directoryTarget(file *step) *step {
-	if file.from != nil && file.from.version().same(file.to.version()) {
+	isEqual := file.from != nil && file.from.version().same(file.to.version())
+	if isEqual || file.to.isDir() {
 		return nil
 	}
 	for dir := path.Dir(file.path); dir != "."; dir = path.Dir(dir) {

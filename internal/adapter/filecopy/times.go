@@ -229,9 +229,10 @@ func (t *timing) alignShared() {
 			s.time = s.from.modified
 		}
 	}
-	// These may be outputs that are outdated at the source.
+	// These may be outputs that are outdated at the source. One that a sync has renewed must stay as new as its renewed sources.
 	for _, s := range newerAtDest {
-		if anyBetween(arrivals, s.from.modified, s.time) {
+		isRenewed := t.record.shared(s.path).Renewed == s.to.modified.UnixNano()
+		if !isRenewed && anyBetween(arrivals, s.from.modified, s.time) {
 			s.time = s.from.modified
 		}
 	}
