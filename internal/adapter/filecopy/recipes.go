@@ -1,9 +1,11 @@
 package filecopy
 
 import (
+	"io/fs"
 	"maps"
 	"path"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -38,7 +40,7 @@ func (t *timing) followRecipes() {
 		isEqual := s.from != nil && s.from.version().same(s.to.version())
 		isOutdated := !outdatedByCopy[file].IsZero() && !outdatedAtSource[file].IsZero()
 		switch {
-		case s.to.isDir() && !hasPrerequisites[file]: // its recipe only creates it
+		case s.to.isDir() && t.source.top.at(s.path).isDir() && !hasPrerequisites[file]: // make would not rebuild it after rsync either
 		case isEqual && isOutdated:
 			s.time = s.from.modified
 		case !isEqual, mayBeOutdated[file]:
@@ -57,6 +59,7 @@ func (t *timing) targetsNewerAtDest() map[string]*step {
 			candidates = append(candidates, &step{path: at, to: t.dest.top.at(at)})
 		}
 	}
+	candidates = append(candidates, t.linksToKeptFiles()...)
 	targets := map[string]*step{}
 	for _, s := range candidates {
 		if s.to == nil {
@@ -76,6 +79,22 @@ func (t *timing) targetsNewerAtDest() map[string]*step {
 		}
 	}
 	return targets
+}
+
+// linksToKeptFiles returns the equal symlinks that are targets, and lead to a kept file or to a directory above one.
+// make takes the time of what is behind a symlink.
+func (t *timing) linksToKeptFiles() (links []*step) {
+	for _, s := range t.unchanged {
+		if s.to.mode.Type() != fs.ModeSymlink || !t.project.names(s.path) {
+			continue
+		}
+		behind := path.Join(path.Dir(s.path), s.to.target)
+		isKept := slices.ContainsFunc(t.report.Edited, func(at string) bool { return at == behind || strings.HasPrefix(at, behind+"/") })
+		if n := t.dest.top.at(behind); isKept && n != nil {
+			links = append(links, &step{path: s.path, to: n})
+		}
+	}
+	return links
 }
 
 // directoryTarget returns the nearest target above a kept file. It returns nil if there is none, or the file is equal on both sides.
