@@ -59,7 +59,7 @@ func (t *timing) targetsNewerAtDest() map[string]*step {
 			candidates = append(candidates, &step{path: at, to: t.dest.top.at(at)})
 		}
 	}
-	candidates = append(candidates, t.linksToKeptFiles()...)
+	candidates = append(candidates, t.linkedTargets()...)
 	targets := map[string]*step{}
 	for _, s := range candidates {
 		if s.to == nil {
@@ -81,20 +81,41 @@ func (t *timing) targetsNewerAtDest() map[string]*step {
 	return targets
 }
 
-// linksToKeptFiles returns the equal symlinks that are targets, and lead to a kept file or to a directory above one.
-// make takes the time of what is behind a symlink.
-func (t *timing) linksToKeptFiles() (links []*step) {
+// linkedTargets returns the equal symlinks that are targets, if the destination has written what is behind them.
+// make takes the time from there.
+func (t *timing) linkedTargets() (links []*step) {
 	for _, s := range t.unchanged {
 		if s.to.mode.Type() != fs.ModeSymlink || !t.project.names(s.path) {
 			continue
 		}
-		behind := path.Join(path.Dir(s.path), s.to.target)
+		behind, n := followLinks(t.dest.top, s.path)
+		if n == nil {
+			continue
+		}
 		isKept := slices.ContainsFunc(t.report.Edited, func(at string) bool { return at == behind || strings.HasPrefix(at, behind+"/") })
-		if n := t.dest.top.at(behind); isKept && n != nil {
+		atSource := t.source.top.at(behind)
+		isNewer := atSource != nil && n.modified.After(atSource.modified)
+		if isKept || isNewer {
 			links = append(links, &step{path: s.path, to: n})
 		}
 	}
 	return links
+}
+
+// followLinks returns the entry at the end of a chain of symlinks. It is nil if the chain leaves the tree, or is a loop.
+func followLinks(top *node, at string) (string, *node) {
+	const maxLinks = 40
+	for range maxLinks {
+		n := top.at(at)
+		if n == nil || n.mode.Type() != fs.ModeSymlink {
+			return at, n
+		}
+		if path.IsAbs(n.target) {
+			break
+		}
+		at = path.Join(path.Dir(at), n.target)
+	}
+	return at, nil
 }
 
 // directoryTarget returns the nearest target above a kept file. It returns nil if there is none, or the file is equal on both sides.
