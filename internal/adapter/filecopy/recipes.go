@@ -1,11 +1,9 @@
 package filecopy
 
 import (
-	"io/fs"
 	"maps"
 	"path"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -19,8 +17,13 @@ func (t *timing) followRecipes() {
 		return
 	}
 	changes := t.arrivingChanges()
-	targets := t.targetsNewerAtDest()
-	if len(changes) == 0 || len(targets) == 0 {
+	if len(changes) == 0 {
+		return
+	}
+	remedy := "if their recipes have failed, or read " + firstNames(changes) + " without a rule that says so, run make -B at the destination"
+	targets, others := t.targetsAmong(t.newerAtDest())
+	t.warn("a rule may build these files through a symlink; "+remedy, t.mayBeLinked(others))
+	if len(targets) == 0 {
 		return
 	}
 	atSource := map[string]time.Time{}
@@ -47,75 +50,60 @@ func (t *timing) followRecipes() {
 			missed = append(missed, s)
 		}
 	}
-	t.warn("if their recipes have failed, or read "+firstNames(changes)+" without a rule that says so, run make -B at the destination for these outputs", missed)
+	t.warn(remedy+" for these outputs", missed)
 }
 
-// targetsNewerAtDest returns the kept and the equal targets that the destination has written last, by their paths in the project.
-// They include those that the source lacks, if rsync would delete them. A directory is such a target if the sync keeps a file in it.
-func (t *timing) targetsNewerAtDest() map[string]*step {
-	candidates := slices.Concat(t.keptOutputs(), t.shared)
+// newerAtDest returns the kept and the equal entries that the destination has written last.
+// They include those that the source lacks, if rsync would delete them.
+func (t *timing) newerAtDest() []*step {
+	entries := slices.Clone(t.shared)
+	for _, s := range t.keptFiles() {
+		entries = append(entries, &s)
+	}
 	for _, at := range t.report.Edited {
 		if t.Delete && t.source.top.at(at) == nil {
-			candidates = append(candidates, &step{path: at, to: t.dest.top.at(at)})
+			entries = append(entries, &step{path: at, to: t.dest.top.at(at)})
 		}
 	}
-	candidates = append(candidates, t.linkedTargets()...)
-	targets := map[string]*step{}
-	for _, s := range candidates {
-		if s.to == nil {
-			continue
-		}
-		if s.from != nil && !s.to.modified.After(s.from.modified) {
-			continue
-		}
+	return slices.DeleteFunc(entries, func(s *step) bool {
+		return s.to == nil || s.from != nil && !s.to.modified.After(s.from.modified)
+	})
+}
+
+// targetsAmong returns the targets by their paths in the project, and the other entries.
+// A directory is such a target if the sync keeps a file in it.
+func (t *timing) targetsAmong(entries []*step) (targets map[string]*step, others []*step) {
+	targets = map[string]*step{}
+	for _, s := range entries {
+		target := s
 		switch {
 		case !t.project.names(s.path):
-			s = t.directoryTarget(s)
+			target = t.directoryTarget(s)
 		case !s.to.mode.IsRegular(): // it only gets a warning
-			s = &step{path: s.path, to: s.to}
+			target = &step{path: s.path, to: s.to}
 		}
-		if s != nil {
-			targets[path.Join(t.project.synced, s.path)] = s
+		if target == nil {
+			others = append(others, s)
+		} else {
+			targets[path.Join(t.project.synced, target.path)] = target
 		}
 	}
-	return targets
+	return targets, others
 }
 
-// linkedTargets returns the equal symlinks that are targets, if the destination has written what is behind them.
-// make takes the time from there.
-func (t *timing) linkedTargets() (links []*step) {
-	for _, s := range t.unchanged {
-		if s.to.mode.Type() != fs.ModeSymlink || !t.project.names(s.path) {
+// mayBeLinked returns those entries that a rule may build under another name, through a symlink.
+// Skerry does not follow symlinks, because one can leave the tree and come back.
+func (t *timing) mayBeLinked(entries []*step) (linked []*step) {
+	for _, s := range entries {
+		if s.path == "." || t.record.shared(s.path).Renewed == s.to.modified.UnixNano() {
 			continue
 		}
-		behind, n := followLinks(t.dest.top, s.path)
-		if n == nil {
-			continue
-		}
-		isKept := slices.ContainsFunc(t.report.Edited, func(at string) bool { return at == behind || strings.HasPrefix(at, behind+"/") })
-		atSource := t.source.top.at(behind)
-		isNewer := atSource != nil && n.modified.After(atSource.modified)
-		if isKept || isNewer {
-			links = append(links, &step{path: s.path, to: n})
+		looksLikeOutput := !s.to.isDir() && !t.project.isSource(s.path)
+		if dest := t.survey(); dest.linksToTargets || dest.hasSymlinks && looksLikeOutput {
+			linked = append(linked, &step{path: s.path, to: s.to})
 		}
 	}
-	return links
-}
-
-// followLinks returns the entry at the end of a chain of symlinks. It is nil if the chain leaves the tree, or is a loop.
-func followLinks(top *node, at string) (string, *node) {
-	const maxLinks = 40
-	for range maxLinks {
-		n := top.at(at)
-		if n == nil || n.mode.Type() != fs.ModeSymlink {
-			return at, n
-		}
-		if path.IsAbs(n.target) {
-			break
-		}
-		at = path.Join(path.Dir(at), n.target)
-	}
-	return at, nil
+	return linked
 }
 
 // directoryTarget returns the nearest target above a kept file. It returns nil if there is none, or the file is equal on both sides.

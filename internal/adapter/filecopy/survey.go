@@ -19,6 +19,8 @@ type destTimes struct {
 	outputs map[string]time.Time
 	// unseen is set if a rule may have a prerequisite whose time is unknown, such as one outside the project.
 	unseen bool
+	// hasSymlinks is set if the destination has any, and linksToTargets if a known rule builds one, or something below it.
+	hasSymlinks, linksToTargets bool
 }
 
 // cannotOutdate reports whether a new time is safe for a copied entry even if that is an output.
@@ -72,6 +74,10 @@ func (s destSurvey) walk(ctx context.Context, at string, dir *node) {
 	for name, child := range dir.children {
 		file := path.Join(at, name)
 		isNeeded := s.targets.Needs(file) || s.targets.NeedsBelow(file)
+		if child.mode.Type() == fs.ModeSymlink {
+			s.found.hasSymlinks = true
+			s.found.linksToTargets = s.found.linksToTargets || s.targets.Names(file) || s.targets.NamesBelow(file)
+		}
 		switch {
 		case file == s.synced, s.replaced[file]:
 		case child.mode.Type() == fs.ModeSymlink, child.private:
