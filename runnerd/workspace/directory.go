@@ -47,7 +47,8 @@ func (d directory) Shown() bool {
 // Clear removes the directory's content from the disk; the store keeps what was
 // committed. The caller sees to it that nothing uses it.
 func (d directory) Clear() error {
-	return errors.Join(cas.RemoveTree(d.Tree()), cas.RemoveTree(d.Home()), os.RemoveAll(d.path+"/"+extrasName), d.DropScratch())
+	return errors.Join(cas.RemoveTree(d.Tree()), cas.RemoveTree(d.Home()), os.RemoveAll(d.path+"/"+extrasName),
+		os.RemoveAll(d.path+"/"+changeTimesName), d.DropScratch())
 }
 
 // MakeTree makes the directory, the agent's and empty, if it is not there.

@@ -43,6 +43,7 @@ func (w *Workspace) Extras(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	set.ChangeTimes = w.changeTimesToCarry(ctx)
 	data, err := set.Encode()
 	if err != nil {
 		return nil, err
@@ -95,6 +96,9 @@ func (w *Workspace) restoreArrived(ctx context.Context, from cas.Commit, a Arriv
 	if lacks != "" && a.Exact {
 		return "", problem.New(connect.CodeFailedPrecondition, problem.SnapshotIncomplete, "remove that from the workspace, or use a runner with the same kind of file system",
 			"the workspace would lose %s", lacks)
+	}
+	if err := w.keepChangeTimes(from, a.Extras); err != nil {
+		w.manager.log.Warn("change times not saved", "workspace", w.ID, "err", err)
 	}
 	return lacks, nil
 }

@@ -31,6 +31,14 @@ type Set struct {
 	// Lacks describes the first thing that is in neither the commit nor the set.
 	Lacks string `json:"lacks,omitempty"`
 	Root  entry  `json:"root"`
+	// ChangeTimes cannot be restored, so Read and Apply leave them to the caller.
+	ChangeTimes []ChangeTime `json:"changeTimes,omitempty"`
+}
+
+// ChangeTime is a time from which a file has had the content that it has in the commit.
+type ChangeTime struct {
+	Path     []byte `json:"path"`
+	UnixNano int64  `json:"unixNano"`
 }
 
 // entry is a name that has extras, or a directory above one.

@@ -108,7 +108,9 @@ func (k Keeper) newSearch(ctx context.Context, w *workspace.Workspace, req *sker
 		s.digest = entry.Digest.String()
 		return s, err
 	}
-	s.existed = unchangedSince(ctx, k.Store, w, s.raw, s.digest)
+	if committed, err := k.Store.Lookup(ctx, w.Head().Tree, s.raw); err == nil && committed.Digest.String() == s.digest {
+		s.existed = w.UnchangedSince(ctx, s.raw)
+	}
 	return s, nil
 }
 
