@@ -263,7 +263,7 @@ func (s *Service) finish(rev Revision, err error) (Revision, error) {
 	s.edit.Lock()
 	defer s.edit.Unlock()
 	ctx := context.WithoutCancel(s.ctx)
-	rev.Ended = s.cfg.Now()
+	rev.Ended, rev.StepSettings = s.cfg.Now(), ""
 	if rev.Change.Ship != nil {
 		done := *rev.Change.Ship
 		done.Source, done.Packages = nil, nil // a right to read, and what the revision has itself

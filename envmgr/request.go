@@ -63,7 +63,7 @@ var pythonVersion = regexp.MustCompile(`^3\.[0-9]{1,2}(\.[0-9]{1,2})?$`)
 // same name whose first revision failed is replaced.
 func (s *Service) Create(ctx context.Context, c Caller, req CreateRequest) (Environment, Revision, error) {
 	if req.asksForStarter() {
-		return s.starter(ctx, FoldName(req.Name))
+		return s.starter(ctx, c, FoldName(req.Name))
 	}
 	hash, err := hashOf(req)
 	if err != nil {
@@ -76,7 +76,7 @@ func (s *Service) Create(ctx context.Context, c Caller, req CreateRequest) (Envi
 	if err != nil {
 		return Environment{}, Revision{}, err
 	}
-	rev.Key, rev.KeyHash = req.Key, hash
+	rev.Key, rev.KeyHash, rev.StepSettings = req.Key, hash, c.StepSettings
 	if err := s.replaceFailed(ctx, env); err != nil {
 		return Environment{}, Revision{}, err
 	}
@@ -253,7 +253,7 @@ func (s *Service) Change(ctx context.Context, c Caller, req ChangeRequest) (Envi
 	}
 	change.Packages, change.Wheels, change.Lock = req.Packages, req.Wheels, req.Lock
 	change.Channels, change.IndexURL, change.SkipImport, change.OnlyBinary = req.Channels, req.IndexURL, req.SkipImport, req.OnlyBinary
-	rev := Revision{Operation: req.Operation, Manager: m.Name(), Key: req.Key, KeyHash: hash, Change: change}
+	rev := Revision{Operation: req.Operation, Manager: m.Name(), Key: req.Key, KeyHash: hash, Change: change, StepSettings: c.StepSettings}
 	if err := s.checkChange(ctx, env, m, &rev, file); err != nil {
 		return env, Revision{}, err
 	}

@@ -88,6 +88,8 @@ func errClosed() error {
 type Caller struct {
 	Agent string
 	Admin bool
+	// StepSettings become those of each revision that the caller begins.
+	StepSettings string
 }
 
 func (c Caller) sees(e Environment) bool { return c.Admin || e.Shared || e.Agent == c.Agent }

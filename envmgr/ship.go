@@ -100,7 +100,8 @@ func (s *Service) Adopt(ctx context.Context, c Caller, ship Shipment, name, key 
 	} else if head, there := s.hasAlready(ctx, env, ship); there {
 		return env, head, nil
 	}
-	return s.begin(ctx, env, Revision{Operation: OpShip, Manager: m.Name(), Key: key, KeyHash: hash, Change: Change{SkipImport: true, Ship: &ship}})
+	rev := Revision{Operation: OpShip, Manager: m.Name(), Key: key, KeyHash: hash, Change: Change{SkipImport: true, Ship: &ship}, StepSettings: c.StepSettings}
+	return s.begin(ctx, env, rev)
 }
 
 // adopter checks whether this host can run what was shipped, and gives the manager

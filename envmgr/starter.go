@@ -35,14 +35,14 @@ func (r CreateRequest) asksForStarter() bool {
 }
 
 // starter returns the base of that name, and starts to build it if necessary.
-func (s *Service) starter(ctx context.Context, name string) (Environment, Revision, error) {
+func (s *Service) starter(ctx context.Context, c Caller, name string) (Environment, Revision, error) {
 	s.starting.Lock()
 	defer s.starting.Unlock()
 	all, err := s.active(ctx)
 	if err != nil {
 		return Environment{}, Revision{}, err
 	}
-	owner, ways := Caller{Agent: starterOwner, Admin: true}, starters[name]
+	owner, ways := Caller{Agent: starterOwner, Admin: true, StepSettings: c.StepSettings}, starters[name]
 	for _, e := range all {
 		if !e.Shared || FoldName(e.Name) != name {
 			continue

@@ -97,6 +97,8 @@ type Revision struct {
 	// Key is the request's idempotency key, KeyHash of what was asked with it.
 	Key     string `json:"key,omitempty"`
 	KeyHash string `json:"key_hash,omitempty"`
+	// StepSettings are opaque settings that the Runner gives to the steps. They are cleared when the change ends.
+	StepSettings string `json:"step_settings,omitempty"`
 
 	Accepted time.Time `json:"accepted"`
 	Started  time.Time `json:"started,omitzero"`

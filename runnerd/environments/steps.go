@@ -14,9 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/api/visit"
 	"skerry.internal/internal/base/atomicfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -62,6 +64,9 @@ func (s *Steps) Run(ctx context.Context, rev envmgr.Revision, step envmgr.Step, 
 		}
 		l := execution.Launch{Argv: step.Argv, Env: stepVariables(step), Timeout: step.Timeout, Build: &execution.Build{Writes: step.WritesPrefix, Cache: prefixCache, Tools: step.Tools, Hosts: step.Hosts, SiteHosts: rev.Change.Sources.SiteHosts}}
 		s.applyFallback(&l, record.Command)
+		if l.Settings, err = homeSettings(rev); err != nil {
+			return envmgr.Outcome{}, err
+		}
 		if id, err = s.Engine.Submit(ctx, w, record, l, same); err != nil {
 			return envmgr.Outcome{}, err
 		}
@@ -79,6 +84,18 @@ func (s *Steps) Run(ctx context.Context, rev envmgr.Revision, step envmgr.Step, 
 	out.Note = s.fallbackNote(step)
 	out.Result, err = s.result(w, step)
 	return out, err
+}
+
+// homeSettings returns the limits of the home runner for a change that began during a visit, or else nil.
+func homeSettings(rev envmgr.Revision) (*live.Settings, error) {
+	if rev.StepSettings == "" {
+		return nil, nil //nolint:nilnil // the runner's own apply
+	}
+	home := &skerryv1.CommandSettings{}
+	if err := visit.Decode(rev.StepSettings, home); err != nil {
+		return nil, err
+	}
+	return live.SettingsOf(home), nil
 }
 
 // stepVariables sends requests for localhost to the proxy too. A mirror may be on the

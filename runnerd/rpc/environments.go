@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/api/visit"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/environments"
@@ -25,7 +26,11 @@ type environmentCalls struct {
 
 // callerOf reads who calls; the coordinator says so.
 func callerOf(h http.Header) envmgr.Caller {
-	return envmgr.Caller{Agent: h.Get(skerryv1.HeaderAgent), Admin: h.Get(skerryv1.HeaderRole) == skerryv1.RoleAdmin}
+	c := envmgr.Caller{Agent: h.Get(skerryv1.HeaderAgent), Admin: h.Get(skerryv1.HeaderRole) == skerryv1.RoleAdmin}
+	if home := homeDefaults(h); home != nil {
+		c.StepSettings = visit.Encode(home)
+	}
+	return c
 }
 
 // mayBegin refuses new changes while the runner is drained; a repeat of a key is

@@ -71,9 +71,7 @@ func (s *submitter) applyHomeTerms(ctx context.Context, sub submission) error {
 		return err
 	}
 	home, l := terms.GetSettings(), sub.launch
-	l.Settings = &live.Settings{Grace: home.GetGrace().AsDuration(), CPUs: home.GetCpus(), Memory: home.GetMemory(), Processes: home.GetProcesses(),
-		ThreadsHint: int(home.GetThreadsHint()), OpenFiles: home.GetOpenFiles(), FileBytes: home.GetFileBytes(), TmpBytes: home.GetTmpBytes(),
-		ShmBytes: home.GetShmBytes(), LogHead: home.GetLogHead(), LogTail: home.GetLogTail()}
+	l.Settings = live.SettingsOf(home)
 	if terms.GetRunner() == s.name {
 		return nil
 	}

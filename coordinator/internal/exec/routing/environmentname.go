@@ -116,6 +116,10 @@ func (c environmentRouter) listEnvironments(ctx context.Context, runner string) 
 		if err = cmp.Or(err, Usable(ws)); err != nil {
 			return nil, err
 		}
+		if ws.GetVisitHome() != "" {
+			all, err := c.listOnVisit(ctx, ws)
+			return connect.NewResponse(&skerryv1.ListEnvironmentsResponse{Environments: all}), err
+		}
 		runner = ws.GetRunner()
 	} else if view.WorkspaceOf(agent, runner) != nil { // the agent's environments there are those of a visitor
 		res, err := c.listOn(ctx, runner)

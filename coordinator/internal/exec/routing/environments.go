@@ -29,7 +29,12 @@ func begun[Req, Res any](ctx context.Context, c *Router, to Target, key string, 
 		return nil, err
 	}
 	defer end()
-	return Forward(ctx, to, msg, call, ByKey(key))
+	to.terms = c.changeTerms(to.Workspace)
+	res, err := Forward(ctx, to, msg, call, ByKey(key))
+	if err == nil {
+		nameHomeIn(to.Workspace, res.Msg)
+	}
+	return res, err
 }
 
 // ListEnvironments implements EnvironmentServiceHandler. An agent that has no
@@ -57,6 +62,9 @@ func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect
 	if err := s.Launcher.Prepare(ctx, req.Msg.GetRunner()); err != nil {
 		return nil, err
 	}
+	if err := s.Router.environments().recallForBase(ctx, req.Msg); err != nil {
+		return nil, err
+	}
 	w := Request{runner: req.Msg.GetRunner(), field: "runner", executes: true}
 	base, err := s.Router.environments().usedEnvironmentID(ctx, "base", req.Msg.GetBase(), w)
 	if err != nil {
@@ -67,7 +75,7 @@ func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect
 		if err != nil {
 			return nil, err
 		}
-		w.runner = to.Workspace.GetRunner()
+		w.runner = cmp.Or(to.Workspace.GetVisitHome(), to.Workspace.GetRunner())
 	}
 	to, err := s.Router.routeRunner(ctx, w)
 	if err != nil {

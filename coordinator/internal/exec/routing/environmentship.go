@@ -19,6 +19,9 @@ func (s *EnvironmentService) ShipEnvironment(ctx context.Context, req *connect.R
 		if err := s.Launcher.Prepare(ctx, m.GetRunner()); err != nil {
 			return nil, err
 		}
+		if err := s.Router.recallFrom(ctx, m.GetRunner()); err != nil {
+			return nil, err
+		}
 	}
 	if m.EnvironmentId, err = s.Router.environments().environmentID(ctx, "environmentId", m.GetEnvironmentId()); err != nil {
 		return nil, err
@@ -31,8 +34,8 @@ func (s *EnvironmentService) ShipEnvironment(ctx context.Context, req *connect.R
 	switch m.GetRunner() {
 	case "":
 		return nil, problem.Invalid("runner", "name the runner to ship it to", "is empty")
-	case from:
-		return nil, problem.Invalid("runner", "name another runner; to copy it on the same runner, create an environment with this one as its base", "the environment is on runner %q already", from)
+	case from, source.Workspace.GetVisitHome():
+		return nil, problem.Invalid("runner", "name another runner; to copy it on the same runner, create an environment with this one as its base", "the environment is on runner %q already", m.GetRunner())
 	}
 	offer, err := Forward(ctx, source, &skerryv1.OfferEnvironmentRequest{EnvironmentId: m.GetEnvironmentId(), RevisionId: m.GetRevisionId()}, source.Link.Transfers.OfferEnvironment, Reads)
 	if err != nil {

@@ -141,6 +141,9 @@ func (f forwarder) begin(ctx context.Context, req *message, send func(proto.Mess
 	if to, err = f.route(ctx, req, send); err != nil || !starts {
 		return to, func() {}, err
 	}
+	if f.rule.GetRoute() == skerryv1.Route_ROUTE_ENVIRONMENT {
+		to.terms = f.router.changeTerms(to.Workspace)
+	}
 	end, err = f.router.beginStart(&to, f.effect(req) == keyed)
 	return to, end, err
 }
@@ -171,6 +174,7 @@ func (f forwarder) unary(ctx context.Context, req *connect.Request[message]) (*c
 	}
 	f.noteCompletion(ctx, res.Msg)
 	hideVariables(ctx, res.Msg.Message)
+	nameHomeIn(to.Workspace, res.Msg.Message)
 	if deletion, ok := req.Msg.Message.(*skerryv1.DeleteInstanceRequest); ok {
 		id := deletion.GetInstanceId()
 		return res, NotifyOwner(ctx, f.router.Store, to.Workspace.GetAgent(), "instance_deleted", id, "deleted instance "+id+" and its files")

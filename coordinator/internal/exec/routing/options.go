@@ -45,6 +45,9 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 	}
 	t.address(ctx, h)
 	if t.onlyKnown != "" { // the runner only looks up a key, which ignores defaults
+		if len(t.defaulted) > 0 {
+			h.Set(skerryv1.HeaderDefaulted, strings.Join(t.defaulted, ","))
+		}
 		return nil
 	}
 	if err := checkSpecLevel(t.Link, req); err != nil {

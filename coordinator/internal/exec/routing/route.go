@@ -40,6 +40,8 @@ type Target struct {
 	execution string
 	// terms, when set, are the settings that the home has resolved for what the call starts.
 	terms *skerryv1.HomeTerms
+	// defaulted names the options of a call with onlyKnown that come from the agent's defaults.
+	defaulted []string
 	// homeLimits are those of a visiting workspace, if they are known.
 	homeLimits *skerryv1.WorkspaceLimits
 	// Waited is set for the start of an instance.

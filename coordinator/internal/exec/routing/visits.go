@@ -124,7 +124,7 @@ func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, che
 func (l launch) checkAt(ctx context.Context, to Target) error {
 	l.body = proto.CloneOf(l.body)
 	if opts := l.options(); opts != nil {
-		defaults.Apply(auth.Caller(ctx).Agent, opts)
+		to.defaulted = defaults.Apply(auth.Caller(ctx).Agent, opts)
 		opts.IdempotencyKey = ""
 		if l.body.GetCommand() != nil {
 			opts.ShellMode = "" // it has no shell

@@ -89,6 +89,13 @@ type Settings struct {
 	LogTail     int64         `json:"log_tail"`
 }
 
+// SettingsOf converts the settings that a home runner has sent.
+func SettingsOf(home *skerryv1.CommandSettings) *Settings {
+	return &Settings{Grace: home.GetGrace().AsDuration(), CPUs: home.GetCpus(), Memory: home.GetMemory(), Processes: home.GetProcesses(),
+		ThreadsHint: int(home.GetThreadsHint()), OpenFiles: home.GetOpenFiles(), FileBytes: home.GetFileBytes(), TmpBytes: home.GetTmpBytes(),
+		ShmBytes: home.GetShmBytes(), LogHead: home.GetLogHead(), LogTail: home.GetLogTail()}
+}
+
 // Rank is an execution's place in a gang.
 type Rank struct {
 	Index int `json:"index"`

@@ -1,0 +1,67 @@
+package devices
+
+import (
+	"slices"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+const noIndex = "environments: {offline: true}\n"
+
+func TestAnEnvironmentChangesDuringAVisitAsAtHome(t *testing.T) {
+	// No step of a change can write its files within the limit of r2.
+	s := newSite(t, "", chips(0, "")+noIndex, chips(1, "")+noIndex+"limits: {file_bytes: 64}\n")
+	mover, ann := s.agentOn("ann", "r1"), s.Keeper("ann")
+	s.stay(mover)
+
+	env := ann.MakeEnvironment(t)
+	ann.Wheel(env, "", "during", "1.0")
+	copied := devtest.Succeed(t, ann.Env.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Name: "copy", Base: "science"})
+	ann.Ended(copied.Revision)
+
+	described := devtest.Succeed(t, ann.Env.ListEnvironments, &skerryv1.ListEnvironmentsRequest{}).Environments
+	if len(described) != 2 {
+		t.Errorf("its environments: %v", described)
+	}
+	history := devtest.Succeed(t, ann.Env.ListRevisions, &skerryv1.ListRevisionsRequest{EnvironmentId: env})
+	for _, e := range append(described, copied.Environment, history.Environment) {
+		if e.Runner != "r1" {
+			t.Errorf("%s names the runner %s, which selects another workspace", e.Name, e.Runner)
+		}
+	}
+	devtest.Refuse(t, ann.Env.ShipEnvironment, &skerryv1.ShipEnvironmentRequest{EnvironmentId: env, Runner: "r1"}, problem.InvalidArgument, `on runner "r1" already`)
+}
+
+func TestAVisitKeepsTheHomesSharedEnvironments(t *testing.T) {
+	s := newSite(t, "", chips(0, "")+noIndex, chips(1, "")+noIndex)
+	admin := &devtest.Keeper{Client: s.CA, T: t, Env: rpc.NewEnvironmentServiceClient(s.Connection(s.Ready.Token))}
+	for _, runner := range []string{"r1", "r2"} {
+		request := &skerryv1.CreateEnvironmentRequest{Runner: runner, Name: "base-" + runner, Language: "python", Shared: true}
+		admin.Ended(devtest.Succeed(t, admin.Env.CreateEnvironment, request).Revision)
+	}
+	mover, ann := s.agentOn("ann", "r1"), s.Keeper("ann")
+	job := s.stay(mover)
+	var names []string
+	for _, e := range devtest.Succeed(t, ann.Env.ListEnvironments, &skerryv1.ListEnvironmentsRequest{}).Environments {
+		names = append(names, e.Name)
+	}
+	if !slices.Equal(names, []string{"base-r1"}) {
+		t.Errorf("during the visit, the agent sees %q", names)
+	}
+
+	// The workspace stays for a few seconds after each job, and the calls end the visit.
+	s.Cancel(mover.Client, job.Id)
+	mover.Wait(t, job.Id)
+	copied := devtest.Succeed(t, ann.Env.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Name: "copy", Base: "base-r1"})
+	ann.Ended(copied.Revision)
+	s.wantRun(mover, ann.Start(t, "python -c 'print(1)'", &skerryv1.RunOptions{Npu: 1, EnvironmentId: "copy"}), "r2", "1\n")
+	shipped := devtest.Succeed(t, ann.Env.ShipEnvironment, &skerryv1.ShipEnvironmentRequest{EnvironmentId: "copy", Runner: "r2"})
+	ann.Ended(shipped.Revision)
+	if shipped.Environment.Runner != "r2" || shipped.Environment.Id == copied.Environment.Id {
+		t.Errorf("shipped to the visited runner: %v", shipped.Environment)
+	}
+}
