@@ -47,7 +47,7 @@ func TestScriptsWithShortTimeouts(t *testing.T) {
 	runScripts(t, "testdata/script/shorttimeouts")
 }
 
-//skerry:test exempt=away: its scripts check a command's runner, the names of all runners, or a workspace's epoch
+//skerry:test exempt=away: its script checks a command's runner, the names of all runners, and a workspace's epoch
 func TestScriptsThatInspectPlacement(t *testing.T) {
 	t.Parallel()
 	runScripts(t, "testdata/script/placement")

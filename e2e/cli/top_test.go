@@ -1,22 +1,22 @@
 package cli
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // What people see at a terminal, beside a real runner.
-//
-//skerry:test exempt=away: it reads the number of runners from the screen
 func TestPeopleAtATerminal(t *testing.T) {
 	t.Parallel()
 	d := devtest.NewWith(t, []string{"--listen", devtest.FreePort(t), "--fake-npus", "2"})
 	watchProgress(d)
-	watchTop(d)
+	watchTop(t, d)
 }
 
 // An upload that takes its time has a line of progress, which is gone at its end.
@@ -44,12 +44,12 @@ func watchProgress(d *devtest.Dev) {
 
 // The overview, the output of an execution whose escape sequences go nowhere, a
 // daemon that goes away and comes back, and cancelling after a question.
-func watchTop(d *devtest.Dev) {
-	t := d.T
+func watchTop(t *testing.T, d *devtest.Dev) {
 	e := d.Admin().Start(t, `printf 'begin \033]0;owned\007\033[31mof it\n'; sleep 600`, nil)
+	runners := len(devtest.Succeed(t, d.Admin().Runners.ListRunners, &skerryv1.ListRunnersRequest{}).Runners)
 	c := d.NewConsole("top")
 	c.Resize(40, 120)
-	for _, text := range []string{"1 of 1 runners up", e.Id, "fake1", "transfers (0)"} {
+	for _, text := range []string{fmt.Sprintf("%[1]d of %[1]d runners up", runners), e.Id, "fake1", "transfers (0)"} {
 		c.Await(text)
 	}
 	c.Write("2\r")

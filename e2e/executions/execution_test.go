@@ -14,7 +14,6 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-//skerry:test exempt=away: it checks which runner has run the command
 func TestMainJob(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
@@ -34,7 +33,7 @@ func TestMainJob(t *testing.T) {
 	if got := strings.Join(e.Changes.Deleted, " "); got != "in/data.txt" {
 		t.Errorf("deleted %q", got)
 	}
-	if e.Snapshot.GetDigest() == "" || e.Snapshot.GetParent() == "" || e.Tier == "" || e.Agent != "dev" || e.Runner != "local" || e.Workspace == "" {
+	if e.Snapshot.GetDigest() == "" || e.Snapshot.GetParent() == "" || e.Tier == "" || e.Agent != "dev" || c.PlacedOn(t, e) != "local" || e.Workspace == "" {
 		t.Errorf("record lacks something: %v", e)
 	}
 	if c.Read(t, "out.txt") != "1\n2\n3\n" {

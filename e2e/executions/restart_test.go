@@ -74,17 +74,17 @@ func TestI2LimitsSurviveKill9(t *testing.T) {
 	}
 }
 
-//skerry:test exempt=away: it waits for a file in the runner's directory
 func TestI2AMeasuredMemoryLimitNeedsNoDaemon(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t, "SKERRY_RUNNERD_LIMITS_MEMORY=64MiB", "SKERRY_RUNNERD_SANDBOX_NO_CGROUPS=true")
 	c := d.Admin()
 	e := c.Start(t, `echo up; until [ -e go ]; do sleep 0.05; done; exec python3 -c 'import time; x = b"x" * (128 << 20); time.sleep(3600)'`, nil)
 	d.Eventually("it runs", func() bool { return c.Log(t, e.Id, "") == "up\n" })
+	dataDir := d.DataDirOf(c.Get(t, e.Id))
 	d.Kill()
 	d.Signal("go")
 	d.Eventually("it has ended", func() bool {
-		_, err := os.Stat(filepath.Join(d.Dir, "data", "runner", "executions", e.Id, "exit.json"))
+		_, err := os.Stat(filepath.Join(dataDir, "executions", e.Id, "exit.json"))
 		return err == nil
 	})
 	d.Start()
@@ -96,8 +96,6 @@ func TestI2AMeasuredMemoryLimitNeedsNoDaemon(t *testing.T) {
 }
 
 // An execution ends while no daemon lives; queued ones wait. All is taken up again.
-//
-//skerry:test exempt=away: it waits for a file in the runner's directory
 func TestI2EndWhileTheDaemonIsDown(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
@@ -105,10 +103,11 @@ func TestI2EndWhileTheDaemonIsDown(t *testing.T) {
 	first := c.Start(t, "echo begun; until [ -e go ]; do sleep 0.05; done; rm go; echo made > made; exit 4", nil)
 	second := c.Start(t, "cat made > copy; echo second", nil)
 	d.Eventually("the first runs", func() bool { return c.Log(t, first.Id, "") != "" })
+	dataDir := d.DataDirOf(c.Get(t, first.Id))
 	d.Kill()
 	d.Signal("go")
 	d.Eventually("the first has ended", func() bool {
-		_, err := os.Stat(filepath.Join(d.Dir, "data", "runner", "executions", first.Id, "exit.json"))
+		_, err := os.Stat(filepath.Join(dataDir, "executions", first.Id, "exit.json"))
 		return err == nil
 	})
 	d.Start()
@@ -157,18 +156,16 @@ func TestI3NothingIsLostOrRunTwiceUnderKills(t *testing.T) {
 
 // The supervisor is killed: nothing of the sandbox lives on, the outcome is
 // unknown and never invented (F09), and the workspace goes on.
-//
-//skerry:test exempt=away: it finds the supervisor through the runner's directory
 func TestI3LostSupervisorIsUnknown(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
 	c := d.Admin()
 	e := c.Start(t, "echo before > f; while :; do echo x >> g; sleep 0.01; done", nil)
 	d.Eventually("it writes", func() bool {
-		matches, _ := filepath.Glob(filepath.Join(d.Dir, "data", "runner", "workspaces", "*", "tree", "g"))
+		matches, _ := filepath.Glob(filepath.Join(d.DataDirOf(c.Get(t, e.Id)), "workspaces", "*", "tree", "g"))
 		return len(matches) == 1
 	})
-	killShim(t, filepath.Join(d.Dir, "data", "runner", "executions", e.Id))
+	killShim(t, filepath.Join(d.DataDirOf(c.Get(t, e.Id)), "executions", e.Id))
 	end := c.Wait(t, e.Id)
 	devtest.WantState(t, end, skerryv1.StateUnknown, skerryv1.VerdictLost)
 	if end.Verdict.ExitCode != nil {

@@ -43,10 +43,11 @@ func TestI2RerunFromTheSourcesSurvivesKill9(t *testing.T) {
 	c, ann := a.Agent("ann")
 	c.Sh(t, "echo once >> count")
 	wait := c.Start(t, `until [ -e go ]; do sleep 0.05; done; rm go; echo once >> count`, nil)
-	release := func(workspace string) {
-		devtest.WriteFile(t, filepath.Join(a.Dir, "one/workspaces", workspace, "tree/go"), "")
+	release := func(dataDir, workspace string) {
+		devtest.WriteFile(t, filepath.Join(dataDir, "workspaces", workspace, "tree/go"), "")
 	}
-	release(wait.Workspace)
+	a.Eventually("it runs", func() bool { return c.Get(t, wait.Id).State == skerryv1.StateRunning })
+	release(a.DataDirOf(c.Get(t, wait.Id)), wait.Workspace)
 	c.Wait(t, wait.Id)
 	c.Sh(t, "nl count > f")
 	wantOutput(t, a, ann, "private", "artifact", "declare", "f")
@@ -68,7 +69,7 @@ func TestI2RerunFromTheSourcesSurvivesKill9(t *testing.T) {
 	a.Head.Start()
 	a.Nodes["one"].Start()
 	a.Up("one")
-	release(workspace)
+	release(filepath.Join(a.Dir, "one"), workspace)
 	wantOutput(t, a, ann, "the bytes are the same\n.*\n.*\nnot fixed", "artifact", "rerun", "--id", id)
 	wantOutput(t, a, ann, "the values of its variables were not stored", "artifact", "rerun", "--id", withSecret)
 	wantOutput(t, a, ann, "^$", "artifact", "rerun", "--id", withSecret, "--delete")

@@ -13,7 +13,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-//skerry:test needs=r,rattler exempt=away: it checks which runner has run the command
+//skerry:test needs=r,rattler
 func TestF40CRANLayerIsShipped(t *testing.T) {
 	t.Parallel()
 	rtest.Require(t)
@@ -44,7 +44,7 @@ func TestF40CRANLayerIsShipped(t *testing.T) {
 		t.Errorf("shipped %v of %v", rev, first)
 	}
 	e := ada.Wait(t, ada.Start(t, `R -s -e 'library(plain); cat(path.package("plain"))'`, &skerryv1.RunOptions{EnvironmentId: shipped.Msg.GetEnvironment().GetId()}).Id)
-	if e.GetRunner() != "two" || e.GetStdout().GetText() != "/opt/env/lib/R/site-library/plain" {
+	if ada.PlacedOn(t, e) != "two" || e.GetStdout().GetText() != "/opt/env/lib/R/site-library/plain" {
 		t.Errorf("%v", e)
 	}
 }

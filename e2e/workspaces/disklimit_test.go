@@ -44,7 +44,6 @@ for i in range(26): os.posix_fallocate(os.open(f"big{i}", os.O_CREAT | os.O_WRON
 	ann.WantOutput(t, "ls", devtest.Beside(), "new\n")
 }
 
-//skerry:test exempt=away: it puts a file into the runner's directory
 func TestCommitDoesNotPassTheDiskLimit(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t, smallBudget...)
@@ -57,7 +56,7 @@ func TestCommitDoesNotPassTheDiskLimit(t *testing.T) {
 	big, content := filepath.Join(d.Dir, "big"), make([]byte, 95<<20)
 	_, _ = rand.Read(content) // it never fails
 	devtest.WriteFile(t, big, string(content))
-	if err := os.Rename(big, filepath.Join(d.Dir, "data/runner/workspaces", e.Workspace, "tree/big")); err != nil {
+	if err := os.Rename(big, filepath.Join(d.DataDirOf(bob.Get(t, e.Id)), "workspaces", e.Workspace, "tree/big")); err != nil {
 		t.Fatal(err)
 	}
 	d.Eventually("the commit fails", func() bool { return strings.Contains(bob.Get(t, e.Id).Problem, "could not be committed") })

@@ -13,8 +13,6 @@ import (
 
 // F40: an environment is carried to another runner and works there as it is;
 // shipping it again is its next revision there, and moves what changed.
-//
-//skerry:test exempt=away: it checks which runner has run each command
 func TestF40EnvironmentsAreShipped(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one", "two")
@@ -44,7 +42,7 @@ func TestF40EnvironmentsAreShipped(t *testing.T) {
 	run := func(id string) string {
 		// Without a runner named: it runs where the environment is.
 		e := ada.Wait(t, ada.Start(t, `python -c 'import alpha; print(alpha.VALUE)'`, &skerryv1.RunOptions{EnvironmentId: id}).Id)
-		return e.GetRunner() + " " + strings.TrimSpace(e.GetStdout().GetText())
+		return ada.PlacedOn(t, e) + " " + strings.TrimSpace(e.GetStdout().GetText())
 	}
 	if got := run(there.GetId()); got != "two 1.0" {
 		t.Errorf("there: %q", got)

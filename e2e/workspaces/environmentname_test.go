@@ -13,7 +13,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-//skerry:test quick exempt=away: it checks which runner has run each command
+//skerry:test quick
 func TestEnvironmentNamesAndInbox(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one", "two")
@@ -63,7 +63,7 @@ func TestEnvironmentNamesAndInbox(t *testing.T) {
 
 	for name, runner := range map[string]string{"NEAR": "one", "copy": "two"} {
 		e := c.Wait(t, c.Start(t, "true", &skerryv1.RunOptions{EnvironmentId: name}).Id)
-		if e.GetRunner() != runner || !strings.EqualFold(e.GetEnvironment().GetName(), name) {
+		if c.PlacedOn(t, e) != runner || !strings.EqualFold(e.GetEnvironment().GetName(), name) {
 			t.Errorf("%s ran on %s in %v", name, e.GetRunner(), e.GetEnvironment())
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-//skerry:test exempt=away: it checks which runner has run the command
 func TestPipOptionsAndVariablesAreShipped(t *testing.T) {
 	t.Parallel()
 	ada := devtest.NewApart(t, "", "one", "two").Keeper("ada")
@@ -38,7 +37,7 @@ END`
 	}
 	ada.Ended(shipped.Msg.Revision)
 	e := ada.Wait(t, ada.Start(t, `python -c 'import alpha'; echo $MODE`, &skerryv1.RunOptions{EnvironmentId: shipped.Msg.Environment.GetId()}).Id)
-	if e.GetRunner() != "two" || e.GetStdout().GetText() != "fast\n" {
+	if ada.PlacedOn(t, e) != "two" || e.GetStdout().GetText() != "fast\n" {
 		t.Errorf("%v", e)
 	}
 }

@@ -14,7 +14,6 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-//skerry:test exempt=away: it checks which runner has run each command
 func TestForkCopiesFilesAndEnvironments(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, devtest.OnCommit, "one", "two")
@@ -41,7 +40,7 @@ func TestForkCopiesFilesAndEnvironments(t *testing.T) {
 	check := func(c *devtest.Client, runner, want string) string {
 		t.Helper()
 		e := c.WantOutput(t, "cat f; echo 3 > f; python -c 'import alpha'", &skerryv1.RunOptions{EnvironmentId: env}, want)
-		if e.Runner != runner || e.State != skerryv1.StateCompleted {
+		if c.PlacedOn(t, e) != runner || e.State != skerryv1.StateCompleted {
 			t.Fatalf("want success on %s: %v", runner, e)
 		}
 		return e.Workspace
