@@ -201,8 +201,9 @@ test-cold: #: Run the end-to-end tests with every image loaded on demand over a 
 test-restarted: #: Run the end-to-end tests with daemons that restart between calls (as root)
 	@$(MAKE) --no-print-directory test CONDITION=restarted
 
-test-away: #: Run the end-to-end tests with every command on a visit to another runner (as root)
-	@$(MAKE) --no-print-directory test CONDITION=away PACKAGES='./e2e/conditions ./e2e/executions ./e2e/tools'
+test-away: CONDITION = away
+test-away: build-tests #: Run the end-to-end tests of workspaces and commands with every command on a visit to another runner (as root)
+	@$(RUN_SAMPLE) -part away $(PACKAGES)
 
 test-fresh: #: Run make demo and make test on a minimal Debian system with empty Go caches (as root)
 	@deploy/scripts/setup.sh fresh

@@ -44,13 +44,47 @@ func (t *testCase) runsUnder(name string) bool {
 	return isEndToEnd(t) && !slices.Contains(t.exemptions, name)
 }
 
-// awayPackages are those that pass whole under the condition away. Most others test what happens on a particular runner.
-var awayPackages = []string{conditionTests, "e2e/executions", "e2e/tools"}
+// awayTests is what CI and make test-away run under the condition away. An entry is a package, or a package and
+// one of its tests. Most other tests are about what happens on a particular runner.
+var awayTests = []string{
+	conditionTests, "e2e/cli", "e2e/executions", "e2e/tools", "e2e/workspaces",
+
+	// These have an instance that mounts a workspace or an environment.
+	"e2e/hostports TestI12HostPortsOutliveTheDaemon",
+	"e2e/instances TestAnInstanceDoesNotDependOnEarlierCommands",
+	"e2e/instances TestAnInstanceKeepsItsWorkspaceFromMoving",
+	"e2e/instances TestDeletingAWorkspaceStopsItsInstancesAndSaysWhy",
+	"e2e/instances TestI10AnAgentCannotTakeAllOfInotify",
+	"e2e/instances TestI3MainProcessRunsOnceThroughCrashes",
+	"e2e/instances TestInstanceMountsAnEnvironment",
+	"e2e/instances TestInstanceMountsTheWorkspaceAndAVolume",
+	"e2e/instances TestInstanceMovesToTheLatestRevision",
+	"e2e/instances TestInstanceOfAnOrdinaryUser",
+	"e2e/instances TestMainProcess",
+	"e2e/instances TestMainProcessAndHealthWithOneID",
+	"e2e/instances TestPipEnvironmentIsRefusedInAnImageWithAnotherPython",
+	"e2e/instances TestPoolStartsAPilotForInstances",
+	"e2e/networks TestI12ALeaseThatGivesUpWithoutTheDaemonIsMarked",
+	"e2e/networks TestI12RequestsThatFailWithoutTheDaemonAreMarked",
+	"e2e/recovery TestI11DrainMovesInstancesAndNamedImages",
+
+	// These rerun an artifact's recipe.
+	"e2e/devices TestRerunGetsItsDevices",
+	"e2e/recovery TestI11ChainSurvivesItsEnvironmentsAndItsRunner",
+	"e2e/recovery TestI11RecipeSurvivesItsEnvironmentAndItsRunner",
+	"e2e/recovery TestI11RecipesAfterABackupIsRestored",
+	"e2e/recovery TestI2ARerunThatHasNotStartedSurvivesKill9",
+	"e2e/recovery TestI2RecipesAndRerunsSurviveKill9",
+	"e2e/recovery TestI2RerunFromTheSourcesSurvivesKill9",
+	"e2e/recovery TestRecipeKeepsItsImageThroughADrain",
+}
+
+func isAwayTest(t *testCase) bool {
+	return slices.Contains(awayTests, t.pkg.path) || slices.Contains(awayTests, t.id())
+}
 
 // concerns reports whether CI may run a test under a condition.
-func concerns(name string, t *testCase) bool {
-	return name != condition.Away || slices.Contains(awayPackages, t.pkg.path)
-}
+func concerns(name string, t *testCase) bool { return name != condition.Away || isAwayTest(t) }
 
 // tally counts what a condition has done in one run. Subtests count toward their test, and a skipped test does not count.
 type tally struct {

@@ -102,3 +102,20 @@ func TestCIRunsChangedTestsAndAShareUnderEachCondition(t *testing.T) {
 		}
 	}
 }
+
+// A renamed test or package would leave the condition without notice.
+func TestEachEntryOfAwayTestsIsSelected(t *testing.T) {
+	t.Chdir(repository)
+	all, err := index(nil, []string{"./e2e/..."})
+	check(t, err)
+	selected, err := options{part: "away"}.selectPart(all)
+	check(t, err)
+	for _, entry := range awayTests {
+		if !slices.ContainsFunc(selected, func(test *testCase) bool { return test.pkg.path == entry || test.id() == entry }) {
+			t.Errorf("awayTests has %q, which matches no test; correct or remove the entry", entry)
+		}
+	}
+	if len(selected) == len(testsOf(all, isEndToEnd)) {
+		t.Error("the part away has all end-to-end tests")
+	}
+}

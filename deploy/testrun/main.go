@@ -66,7 +66,7 @@ func parseFlags() (o options, err error) {
 	flag.DurationVar(&o.timeout, "timeout", 0, "as in go test")
 	flag.DurationVar(&o.grace, "grace", 30*time.Second, "time in which a package's processes must exit after its tests")
 	flag.StringVar(&o.label, "label", "test", "save the results as BINARY.LABEL.json")
-	flag.StringVar(&o.part, "part", "", "run only the quick or the slow tests")
+	flag.StringVar(&o.part, "part", "", "run only these tests: quick, slow, or away for those that CI runs under that condition")
 	flag.StringVar(&o.run, "run", "", "run only the tests that match this regular expression")
 	flag.StringVar(&o.skip, "skip", "", "leave out the tests that match this regular expression")
 	flag.StringVar(&o.name, "name", "", "run only this test, or TEST/SUBTEST")

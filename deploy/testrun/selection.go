@@ -9,10 +9,19 @@ import (
 	"strings"
 )
 
+// parts has the values of -part.
+var parts = map[string]func(*testCase) bool{
+	"":      func(*testCase) bool { return true },
+	"quick": func(t *testCase) bool { return !t.slow },
+	"slow":  isSlow,
+	"away":  isAwayTest,
+}
+
 // selectPart applies -part, -run and -skip. With -race, it leaves out the tests that are declared norace.
 func (o options) selectPart(all []*goPackage) ([]*testCase, error) {
-	if !slices.Contains([]string{"", "quick", "slow"}, o.part) {
-		return nil, fmt.Errorf("-part: unknown part %q; use quick or slow", o.part)
+	inPart := parts[o.part]
+	if inPart == nil {
+		return nil, fmt.Errorf("-part: unknown part %q; use quick, slow or away", o.part)
 	}
 	run, err := regexp.Compile(o.run)
 	if err != nil {
@@ -23,8 +32,7 @@ func (o options) selectPart(all []*goPackage) ([]*testCase, error) {
 		return nil, fmt.Errorf("-skip: %w", err)
 	}
 	return testsOf(all, func(t *testCase) bool {
-		inPart := o.part == "" || t.slow == (o.part == "slow")
-		return inPart && run.MatchString(t.name) && !skip.MatchString(t.name) && !(o.race && t.noRace)
+		return inPart(t) && run.MatchString(t.name) && !skip.MatchString(t.name) && !(o.race && t.noRace)
 	}), nil
 }
 

@@ -43,6 +43,7 @@ var otherSettings = []string{
 	"SKERRY_RUNNERD_LIMITS_WORKSPACE_BYTES=64KiB",
 	"SKERRY_RUNNERD_LIMITS_WORKSPACE_ENTRIES=4",
 	"SKERRY_RUNNERD_STORE_KEEP_SNAPSHOTS=2",
+	"SKERRY_RUNNERD_INSTANCES_MAX=0", // an instance does not visit, so it would get the settings above
 }
 
 // homeRunner is how a test has started its runner.
