@@ -88,6 +88,7 @@ func (t mergedTree) openSynced(at string) (io.ReadCloser, error) {
 }
 
 func (t mergedTree) Has(file string) bool {
+	file, _ = t.targets.links.resolve(file)
 	at, isSynced := relative(t.synced, file)
 	if !isSynced { // only a file's neighbours are asked for, and no file outside is copied
 		return false

@@ -24,17 +24,19 @@ type project struct {
 	// The top of a larger project is local for a download, and there for an upload.
 	local   *Local
 	there   *remote
-	targets *makefile.Targets
+	targets linkedRules
 }
 
 func (p *planner) openProject(ctx context.Context, local *Local, there *remote) *project {
 	pr := &project{planner: p, synced: "."}
 	if p.upload {
 		pr.findInWorkspace(ctx, there)
+		pr.targets.links = pr.findSymlinks(path.Join("/workspace", there.path))
 	} else {
 		pr.findLocally(local)
+		pr.targets.links = pr.findSymlinks(local.Path)
 	}
-	pr.targets = pr.readTargets(ctx, local, there)
+	pr.targets.rules = pr.readTargets(ctx, local, there)
 	return pr
 }
 

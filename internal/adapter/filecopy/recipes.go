@@ -17,13 +17,8 @@ func (t *timing) followRecipes() {
 		return
 	}
 	changes := t.arrivingChanges()
-	if len(changes) == 0 {
-		return
-	}
-	remedy := "if their recipes have failed, or read " + firstNames(changes) + " without a rule that says so, run make -B at the destination"
-	targets, others := t.targetsAmong(t.newerAtDest())
-	t.warn("a rule may build these files through a symlink; "+remedy, t.mayBeLinked(others))
-	if len(targets) == 0 {
+	targets := t.targetsNewerAtDest()
+	if len(changes) == 0 || len(targets) == 0 {
 		return
 	}
 	atSource := map[string]time.Time{}
@@ -50,60 +45,37 @@ func (t *timing) followRecipes() {
 			missed = append(missed, s)
 		}
 	}
-	t.warn(remedy+" for these outputs", missed)
+	t.warn("if their recipes have failed, or read "+firstNames(changes)+" without a rule that says so, run make -B at the destination for these outputs", missed)
 }
 
-// newerAtDest returns the kept and the equal entries that the destination has written last.
-// They include those that the source lacks, if rsync would delete them.
-func (t *timing) newerAtDest() []*step {
-	entries := slices.Clone(t.shared)
-	for _, s := range t.keptFiles() {
-		entries = append(entries, &s)
-	}
+// targetsNewerAtDest returns the kept and the equal targets that the destination has written last, by their paths in the project.
+// They include those that the source lacks, if rsync would delete them. A directory is such a target if the sync keeps a file in it.
+func (t *timing) targetsNewerAtDest() map[string]*step {
+	candidates := slices.Concat(t.keptOutputs(), t.shared)
 	for _, at := range t.report.Edited {
 		if t.Delete && t.source.top.at(at) == nil {
-			entries = append(entries, &step{path: at, to: t.dest.top.at(at)})
+			candidates = append(candidates, &step{path: at, to: t.dest.top.at(at)})
 		}
 	}
-	return slices.DeleteFunc(entries, func(s *step) bool {
-		return s.to == nil || s.from != nil && !s.to.modified.After(s.from.modified)
-	})
-}
-
-// targetsAmong returns the targets by their paths in the project, and the other entries.
-// A directory is such a target if the sync keeps a file in it.
-func (t *timing) targetsAmong(entries []*step) (targets map[string]*step, others []*step) {
-	targets = map[string]*step{}
-	for _, s := range entries {
-		target := s
-		switch {
-		case !t.project.names(s.path):
-			target = t.directoryTarget(s)
-		case !s.to.mode.IsRegular(): // it only gets a warning
-			target = &step{path: s.path, to: s.to}
-		}
-		if target == nil {
-			others = append(others, s)
-		} else {
-			targets[path.Join(t.project.synced, target.path)] = target
-		}
-	}
-	return targets, others
-}
-
-// mayBeLinked returns those entries that a rule may build under another name, through a symlink.
-// Skerry does not follow symlinks, because one can leave the tree and come back.
-func (t *timing) mayBeLinked(entries []*step) (linked []*step) {
-	for _, s := range entries {
-		if s.path == "." || t.record.shared(s.path).Renewed == s.to.modified.UnixNano() {
+	targets := map[string]*step{}
+	for _, s := range candidates {
+		if s.to == nil {
 			continue
 		}
-		looksLikeOutput := !s.to.isDir() && !t.project.isSource(s.path)
-		if dest := t.survey(); dest.linksToTargets || dest.hasSymlinks && looksLikeOutput {
-			linked = append(linked, &step{path: s.path, to: s.to})
+		if s.from != nil && !s.to.modified.After(s.from.modified) {
+			continue
+		}
+		switch {
+		case !t.project.names(s.path):
+			s = t.directoryTarget(s)
+		case !s.to.mode.IsRegular(): // it only gets a warning
+			s = &step{path: s.path, to: s.to}
+		}
+		if s != nil {
+			targets[path.Join(t.project.synced, s.path)] = s
 		}
 	}
-	return linked
+	return targets
 }
 
 // directoryTarget returns the nearest target above a kept file. It returns nil if there is none, or the file is equal on both sides.

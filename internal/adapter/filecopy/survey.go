@@ -19,8 +19,6 @@ type destTimes struct {
 	outputs map[string]time.Time
 	// unseen is set if a rule may have a prerequisite whose time is unknown, such as one outside the project.
 	unseen bool
-	// hasSymlinks is set if the destination has any, and linksToTargets if a known rule builds one, or something below it.
-	hasSymlinks, linksToTargets bool
 }
 
 // cannotOutdate reports whether a new time is safe for a copied entry even if that is an output.
@@ -74,12 +72,8 @@ func (s destSurvey) walk(ctx context.Context, at string, dir *node) {
 	for name, child := range dir.children {
 		file := path.Join(at, name)
 		isNeeded := s.targets.Needs(file) || s.targets.NeedsBelow(file)
-		if child.mode.Type() == fs.ModeSymlink {
-			s.found.hasSymlinks = true
-			s.found.linksToTargets = s.found.linksToTargets || s.targets.Names(file) || s.targets.NamesBelow(file)
-		}
 		switch {
-		case file == s.synced, s.replaced[file]:
+		case file == s.synced, s.replaced[file], s.leadsToSynced(file):
 		case child.mode.Type() == fs.ModeSymlink, child.private:
 			s.found.unseen = s.found.unseen || isNeeded || s.targets.MayNeedBelow(file)
 		case child.isDir() && holdsState(name) && !isNeeded:
@@ -90,6 +84,16 @@ func (s destSurvey) walk(ctx context.Context, at string, dir *node) {
 			}
 		}
 	}
+}
+
+// leadsToSynced reports whether a file is a symlink that ends in the synced directory. The survey then meets what is behind it.
+func (s destSurvey) leadsToSynced(file string) bool {
+	if _, isLink := s.targets.links.texts[file]; !isLink {
+		return false
+	}
+	end, inside := s.targets.links.resolve(file)
+	_, isSynced := relative(s.synced, end)
+	return inside && isSynced
 }
 
 func (s destSurvey) mayMatterBelow(dir string) bool {

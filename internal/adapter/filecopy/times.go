@@ -150,10 +150,6 @@ func (t *timing) renewSources() (missed []*step) {
 		missed = append(missed, withOutputs...)
 	}
 	t.renewLater(candidates)
-	if dest.linksToTargets {
-		mayBeOutputs := slices.DeleteFunc(candidates, func(s *step) bool { return !s.renews || dest.cannotOutdate(s) })
-		t.warn("these copied files get the current time; if a rule builds one through a symlink, run make -B at the destination", mayBeOutputs)
-	}
 	return missed
 }
 

@@ -201,9 +201,6 @@ func (t *Targets) Names(file string) bool {
 	return suffix == ".o" || slices.ContainsFunc(builtIn[suffix], func(source string) bool { return t.tree.Has(stem + source) })
 }
 
-// NamesBelow reports whether a rule has a target whose path starts with a directory.
-func (t *Targets) NamesBelow(dir string) bool { return t.named.dirs[dir] }
-
 // Needs reports whether a rule has a file as a prerequisite. It misses those that only make could compute.
 func (t *Targets) Needs(file string) bool { return t.needed.has(file) }
 
