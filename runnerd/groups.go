@@ -122,7 +122,8 @@ func (d *Daemon) openExec(ctx context.Context) error {
 }
 
 func (d *Daemon) startTransfers(ctx context.Context) error {
-	c := transfer.Config{MaxRunning: d.cfg.Transfers.MaxRunning, Bandwidth: int64(d.cfg.Transfers.Bandwidth), Advertise: d.cfg.Peer.advertised()}
+	c := transfer.Config{MaxRunning: d.cfg.Transfers.MaxRunning, Bandwidth: int64(d.cfg.Transfers.Bandwidth), Advertise: d.cfg.Peer.advertised(),
+		HomeRoom: diskuse.Home{Guard: d.disk.Guard}.Room}
 	return d.files.StartTransfers(ctx, &d.cluster, c, d.cfg.Peer.Listen)
 }
 

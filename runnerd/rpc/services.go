@@ -209,6 +209,7 @@ func (s *Services) Handler() http.Handler {
 			return committedOf(ctx, s.workspaces, h)
 		}
 		mux.Handle(skerryv1connect.NewStorageServiceHandler(storage, options...))
+		mux.Handle(skerryv1connect.NewHomeSpaceServiceHandler(diskuse.Home{Guard: storage.Guard}, options...))
 	}
 	if c.Report != nil {
 		mux.Handle(skerryv1connect.NewDaemonControlServiceHandler(daemonCalls(c.Report), options...))

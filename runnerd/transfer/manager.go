@@ -44,6 +44,9 @@ type Config struct {
 	Relay func() (Relay, error)
 	// Batch bounds one commit; zero values are defaults.
 	Batch Batch
+	// HomeRoom returns an error if a visiting workspace's copy must stop. size is the part of it
+	// that is known so far, and pending is what has not arrived of that. May be nil.
+	HomeRoom func(ctx context.Context, size, pending int64) error
 }
 
 // Relay is a coordinator as a way to other runners.

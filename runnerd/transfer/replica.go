@@ -74,12 +74,27 @@ func (m *Manager) PullReplica(ctx context.Context, req *skerryv1.PullReplicaRequ
 	}
 	defer leave()
 	id := req.GetWorkspace()
-	if req.GetBundle() == "" {
-		return m.pinReplica(ctx, replicaPin(id), req.GetTree(), req.GetSource())
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var report func(peer.Progress)
+	if req.GetHome() && m.cfg.HomeRoom != nil {
+		report = func(p peer.Progress) {
+			if p.KnownBytes <= p.Bytes { // a complete copy is kept
+				return
+			}
+			if err := m.cfg.HomeRoom(ctx, p.KnownBytes, p.KnownBytes-p.Bytes); err != nil {
+				stop(err)
+			}
+		}
 	}
-	out, err := m.pinReplica(ctx, bundle.Pin(id), req.GetBundle(), req.GetSource())
-	if err == nil && req.GetTree() != "" {
-		_, err = m.pinReplica(ctx, replicaPin(id), req.GetTree(), nil)
+	var out *skerryv1.PullReplicaResponse
+	if req.GetBundle() == "" {
+		out, err = m.pinReplica(ctx, replicaPin(id), req.GetTree(), req.GetSource(), report)
+	} else if out, err = m.pinReplica(ctx, bundle.Pin(id), req.GetBundle(), req.GetSource(), report); err == nil && req.GetTree() != "" {
+		_, err = m.pinReplica(ctx, replicaPin(id), req.GetTree(), nil, nil)
+	}
+	if err != nil && ctx.Err() != nil {
+		return nil, context.Cause(ctx)
 	}
 	return out, err
 }
@@ -95,7 +110,7 @@ func (m *Manager) pullAhead(ctx context.Context, req *skerryv1.PullReplicaReques
 }
 
 // pinReplica pins a tree of the source, which may be this runner.
-func (m *Manager) pinReplica(ctx context.Context, pin, digest string, source *skerryv1.PullSource) (*skerryv1.PullReplicaResponse, error) {
+func (m *Manager) pinReplica(ctx context.Context, pin, digest string, source *skerryv1.PullSource, report func(peer.Progress)) (*skerryv1.PullReplicaResponse, error) {
 	tree, err := cas.ParseDigest(digest)
 	if err != nil || tree.IsZero() {
 		return nil, problem.Invalid("tree", "send a digest", "is not a digest")
@@ -106,7 +121,7 @@ func (m *Manager) pinReplica(ctx context.Context, pin, digest string, source *sk
 	if from := source.GetRunner(); from == "" || from == m.cfg.Name {
 		return &skerryv1.PullReplicaResponse{}, m.store.Pin(ctx, pin, tree)
 	}
-	route, n, err := m.fetch(ctx, m.pulls, tree, source, peer.PullOptions{Pin: pin, MaxDepth: bundle.MaxDepth})
+	route, n, err := m.fetch(ctx, m.pulls, tree, source, peer.PullOptions{Pin: pin, MaxDepth: bundle.MaxDepth, Report: report})
 	if err != nil {
 		return nil, err
 	}

@@ -164,7 +164,9 @@ type Held struct {
 	RequestsMemory bool `protobuf:"varint,28,opt,name=requests_memory,json=requestsMemory,proto3" json:"requests_memory,omitempty"`
 	HasImage       bool `protobuf:"varint,29,opt,name=has_image,json=hasImage,proto3" json:"has_image,omitempty"`
 	// The head of its environment when the request was accepted. Empty if that had none yet.
-	Revision      string `protobuf:"bytes,30,opt,name=revision,proto3" json:"revision,omitempty"`
+	Revision string `protobuf:"bytes,30,opt,name=revision,proto3" json:"revision,omitempty"`
+	// It only finds or removes files, and so runs when space is short.
+	Cleanup       bool `protobuf:"varint,31,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -407,6 +409,13 @@ func (x *Held) GetRevision() string {
 		return x.Revision
 	}
 	return ""
+}
+
+func (x *Held) GetCleanup() bool {
+	if x != nil {
+		return x.Cleanup
+	}
+	return false
 }
 
 type HoldExecutionRequest struct {
@@ -806,6 +815,113 @@ func (*EndHeldResponse) Descriptor() ([]byte, []int) {
 	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{9}
 }
 
+type CheckHomeSpaceRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Agent string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	// The workspace is on a visit, so the runner cannot measure what the agent uses.
+	Away bool `protobuf:"varint,2,opt,name=away,proto3" json:"away,omitempty"`
+	// The most that the visit's next snapshots are expected to add.
+	ExpectedBytes uint64 `protobuf:"varint,3,opt,name=expected_bytes,json=expectedBytes,proto3" json:"expected_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckHomeSpaceRequest) Reset() {
+	*x = CheckHomeSpaceRequest{}
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckHomeSpaceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckHomeSpaceRequest) ProtoMessage() {}
+
+func (x *CheckHomeSpaceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckHomeSpaceRequest.ProtoReflect.Descriptor instead.
+func (*CheckHomeSpaceRequest) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CheckHomeSpaceRequest) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *CheckHomeSpaceRequest) GetAway() bool {
+	if x != nil {
+		return x.Away
+	}
+	return false
+}
+
+func (x *CheckHomeSpaceRequest) GetExpectedBytes() uint64 {
+	if x != nil {
+		return x.ExpectedBytes
+	}
+	return 0
+}
+
+type CheckHomeSpaceResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The runner might refuse the agent if the workspace were at home.
+	Short         bool `protobuf:"varint,1,opt,name=short,proto3" json:"short,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckHomeSpaceResponse) Reset() {
+	*x = CheckHomeSpaceResponse{}
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckHomeSpaceResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckHomeSpaceResponse) ProtoMessage() {}
+
+func (x *CheckHomeSpaceResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckHomeSpaceResponse.ProtoReflect.Descriptor instead.
+func (*CheckHomeSpaceResponse) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *CheckHomeSpaceResponse) GetShort() bool {
+	if x != nil {
+		return x.Short
+	}
+	return false
+}
+
 type PollPilotRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The cursor and the allocation of the last response.
@@ -820,7 +936,7 @@ type PollPilotRequest struct {
 
 func (x *PollPilotRequest) Reset() {
 	*x = PollPilotRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[10]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +948,7 @@ func (x *PollPilotRequest) String() string {
 func (*PollPilotRequest) ProtoMessage() {}
 
 func (x *PollPilotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[10]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +961,7 @@ func (x *PollPilotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollPilotRequest.ProtoReflect.Descriptor instead.
 func (*PollPilotRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PollPilotRequest) GetAfter() uint64 {
@@ -887,7 +1003,7 @@ type PollPilotResponse struct {
 
 func (x *PollPilotResponse) Reset() {
 	*x = PollPilotResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[11]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -899,7 +1015,7 @@ func (x *PollPilotResponse) String() string {
 func (*PollPilotResponse) ProtoMessage() {}
 
 func (x *PollPilotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[11]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -912,7 +1028,7 @@ func (x *PollPilotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollPilotResponse.ProtoReflect.Descriptor instead.
 func (*PollPilotResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PollPilotResponse) GetAllocation() *Allocation {
@@ -946,7 +1062,7 @@ type EndedExecution struct {
 
 func (x *EndedExecution) Reset() {
 	*x = EndedExecution{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[12]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -958,7 +1074,7 @@ func (x *EndedExecution) String() string {
 func (*EndedExecution) ProtoMessage() {}
 
 func (x *EndedExecution) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[12]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -971,7 +1087,7 @@ func (x *EndedExecution) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedExecution.ProtoReflect.Descriptor instead.
 func (*EndedExecution) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EndedExecution) GetId() string {
@@ -1002,7 +1118,7 @@ type Allocation struct {
 
 func (x *Allocation) Reset() {
 	*x = Allocation{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[13]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +1130,7 @@ func (x *Allocation) String() string {
 func (*Allocation) ProtoMessage() {}
 
 func (x *Allocation) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[13]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,7 +1143,7 @@ func (x *Allocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allocation.ProtoReflect.Descriptor instead.
 func (*Allocation) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Allocation) GetExpires() *timestamppb.Timestamp {
@@ -1059,7 +1175,7 @@ type DismissPilotRequest struct {
 
 func (x *DismissPilotRequest) Reset() {
 	*x = DismissPilotRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[14]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +1187,7 @@ func (x *DismissPilotRequest) String() string {
 func (*DismissPilotRequest) ProtoMessage() {}
 
 func (x *DismissPilotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[14]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +1200,7 @@ func (x *DismissPilotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissPilotRequest.ProtoReflect.Descriptor instead.
 func (*DismissPilotRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{16}
 }
 
 type DismissPilotResponse struct {
@@ -1095,7 +1211,7 @@ type DismissPilotResponse struct {
 
 func (x *DismissPilotResponse) Reset() {
 	*x = DismissPilotResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[15]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1107,7 +1223,7 @@ func (x *DismissPilotResponse) String() string {
 func (*DismissPilotResponse) ProtoMessage() {}
 
 func (x *DismissPilotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[15]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1120,7 +1236,7 @@ func (x *DismissPilotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissPilotResponse.ProtoReflect.Descriptor instead.
 func (*DismissPilotResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{17}
 }
 
 type ExportExecutionRequest struct {
@@ -1133,7 +1249,7 @@ type ExportExecutionRequest struct {
 
 func (x *ExportExecutionRequest) Reset() {
 	*x = ExportExecutionRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[16]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1145,7 +1261,7 @@ func (x *ExportExecutionRequest) String() string {
 func (*ExportExecutionRequest) ProtoMessage() {}
 
 func (x *ExportExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[16]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1158,7 +1274,7 @@ func (x *ExportExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportExecutionRequest.ProtoReflect.Descriptor instead.
 func (*ExportExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ExportExecutionRequest) GetExecutionId() string {
@@ -1187,7 +1303,7 @@ type ExecutionPart struct {
 
 func (x *ExecutionPart) Reset() {
 	*x = ExecutionPart{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[17]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1199,7 +1315,7 @@ func (x *ExecutionPart) String() string {
 func (*ExecutionPart) ProtoMessage() {}
 
 func (x *ExecutionPart) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[17]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1212,7 +1328,7 @@ func (x *ExecutionPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutionPart.ProtoReflect.Descriptor instead.
 func (*ExecutionPart) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ExecutionPart) GetRecord() *Execution {
@@ -1245,7 +1361,7 @@ type ExportExecutionResponse struct {
 
 func (x *ExportExecutionResponse) Reset() {
 	*x = ExportExecutionResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[18]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1257,7 +1373,7 @@ func (x *ExportExecutionResponse) String() string {
 func (*ExportExecutionResponse) ProtoMessage() {}
 
 func (x *ExportExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[18]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1270,7 +1386,7 @@ func (x *ExportExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportExecutionResponse.ProtoReflect.Descriptor instead.
 func (*ExportExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ExportExecutionResponse) GetPart() *ExecutionPart {
@@ -1289,7 +1405,7 @@ type ImportExecutionRequest struct {
 
 func (x *ImportExecutionRequest) Reset() {
 	*x = ImportExecutionRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[19]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1417,7 @@ func (x *ImportExecutionRequest) String() string {
 func (*ImportExecutionRequest) ProtoMessage() {}
 
 func (x *ImportExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[19]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1430,7 @@ func (x *ImportExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportExecutionRequest.ProtoReflect.Descriptor instead.
 func (*ImportExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ImportExecutionRequest) GetPart() *ExecutionPart {
@@ -1332,7 +1448,7 @@ type ImportExecutionResponse struct {
 
 func (x *ImportExecutionResponse) Reset() {
 	*x = ImportExecutionResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[20]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1460,7 @@ func (x *ImportExecutionResponse) String() string {
 func (*ImportExecutionResponse) ProtoMessage() {}
 
 func (x *ImportExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[20]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1473,7 @@ func (x *ImportExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportExecutionResponse.ProtoReflect.Descriptor instead.
 func (*ImportExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{22}
 }
 
 var File_skerry_v1_runnerpool_proto protoreflect.FileDescriptor
@@ -1369,7 +1485,7 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\x05shell\x18\x01 \x01(\v2\x1a.skerry.v1.RunShellRequestH\x00R\x05shell\x128\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.skerry.v1.RunCommandRequestH\x00R\acommand\x12/\n" +
 	"\x03job\x18\x03 \x01(\v2\x1b.skerry.v1.SubmitJobRequestH\x00R\x03jobB\t\n" +
-	"\arequest\"\xde\x06\n" +
+	"\arequest\"\xf8\x06\n" +
 	"\x04Held\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
@@ -1404,7 +1520,8 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\x03shm\x18\x1b \x01(\x04R\x03shm\x12'\n" +
 	"\x0frequests_memory\x18\x1c \x01(\bR\x0erequestsMemory\x12\x1b\n" +
 	"\thas_image\x18\x1d \x01(\bR\bhasImage\x12\x1a\n" +
-	"\brevision\x18\x1e \x01(\tR\brevisionB\v\n" +
+	"\brevision\x18\x1e \x01(\tR\brevision\x12\x18\n" +
+	"\acleanup\x18\x1f \x01(\bR\acleanupB\v\n" +
 	"\t_defaults\"m\n" +
 	"\x14HoldExecutionRequest\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.skerry.v1.HeldR\x04held\x120\n" +
@@ -1426,7 +1543,13 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12,\n" +
 	"\averdict\x18\x03 \x01(\v2\x12.skerry.v1.VerdictR\averdict\"\x11\n" +
-	"\x0fEndHeldResponse\"\x9c\x01\n" +
+	"\x0fEndHeldResponse\"h\n" +
+	"\x15CheckHomeSpaceRequest\x12\x14\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
+	"\x04away\x18\x02 \x01(\bR\x04away\x12%\n" +
+	"\x0eexpected_bytes\x18\x03 \x01(\x04R\rexpectedBytes\".\n" +
+	"\x16CheckHomeSpaceResponse\x12\x14\n" +
+	"\x05short\x18\x01 \x01(\bR\x05short\"\x9c\x01\n" +
 	"\x10PollPilotRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12+\n" +
 	"\x05known\x18\x02 \x01(\v2\x15.skerry.v1.AllocationR\x05known\x12,\n" +
@@ -1465,7 +1588,9 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\bListHeld\x12\x1a.skerry.v1.ListHeldRequest\x1a\x1b.skerry.v1.ListHeldResponse\x12I\n" +
 	"\n" +
 	"AssignHeld\x12\x1c.skerry.v1.AssignHeldRequest\x1a\x1d.skerry.v1.AssignHeldResponse\x12@\n" +
-	"\aEndHeld\x12\x19.skerry.v1.EndHeldRequest\x1a\x1a.skerry.v1.EndHeldResponse2\xe6\x02\n" +
+	"\aEndHeld\x12\x19.skerry.v1.EndHeldRequest\x1a\x1a.skerry.v1.EndHeldResponse2i\n" +
+	"\x10HomeSpaceService\x12U\n" +
+	"\x0eCheckHomeSpace\x12 .skerry.v1.CheckHomeSpaceRequest\x1a!.skerry.v1.CheckHomeSpaceResponse2\xe6\x02\n" +
 	"\x13PilotControlService\x12F\n" +
 	"\tPollPilot\x12\x1b.skerry.v1.PollPilotRequest\x1a\x1c.skerry.v1.PollPilotResponse\x12O\n" +
 	"\fDismissPilot\x12\x1e.skerry.v1.DismissPilotRequest\x1a\x1f.skerry.v1.DismissPilotResponse\x12Z\n" +
@@ -1484,7 +1609,7 @@ func file_skerry_v1_runnerpool_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runnerpool_proto_rawDescData
 }
 
-var file_skerry_v1_runnerpool_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_skerry_v1_runnerpool_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_skerry_v1_runnerpool_proto_goTypes = []any{
 	(*HeldRequest)(nil),             // 0: skerry.v1.HeldRequest
 	(*Held)(nil),                    // 1: skerry.v1.Held
@@ -1496,65 +1621,69 @@ var file_skerry_v1_runnerpool_proto_goTypes = []any{
 	(*AssignHeldResponse)(nil),      // 7: skerry.v1.AssignHeldResponse
 	(*EndHeldRequest)(nil),          // 8: skerry.v1.EndHeldRequest
 	(*EndHeldResponse)(nil),         // 9: skerry.v1.EndHeldResponse
-	(*PollPilotRequest)(nil),        // 10: skerry.v1.PollPilotRequest
-	(*PollPilotResponse)(nil),       // 11: skerry.v1.PollPilotResponse
-	(*EndedExecution)(nil),          // 12: skerry.v1.EndedExecution
-	(*Allocation)(nil),              // 13: skerry.v1.Allocation
-	(*DismissPilotRequest)(nil),     // 14: skerry.v1.DismissPilotRequest
-	(*DismissPilotResponse)(nil),    // 15: skerry.v1.DismissPilotResponse
-	(*ExportExecutionRequest)(nil),  // 16: skerry.v1.ExportExecutionRequest
-	(*ExecutionPart)(nil),           // 17: skerry.v1.ExecutionPart
-	(*ExportExecutionResponse)(nil), // 18: skerry.v1.ExportExecutionResponse
-	(*ImportExecutionRequest)(nil),  // 19: skerry.v1.ImportExecutionRequest
-	(*ImportExecutionResponse)(nil), // 20: skerry.v1.ImportExecutionResponse
-	(*RunShellRequest)(nil),         // 21: skerry.v1.RunShellRequest
-	(*RunCommandRequest)(nil),       // 22: skerry.v1.RunCommandRequest
-	(*SubmitJobRequest)(nil),        // 23: skerry.v1.SubmitJobRequest
-	(*CommandSettings)(nil),         // 24: skerry.v1.CommandSettings
-	(*Verdict)(nil),                 // 25: skerry.v1.Verdict
-	(*PoolProblem)(nil),             // 26: skerry.v1.PoolProblem
-	(*timestamppb.Timestamp)(nil),   // 27: google.protobuf.Timestamp
-	(*Execution)(nil),               // 28: skerry.v1.Execution
+	(*CheckHomeSpaceRequest)(nil),   // 10: skerry.v1.CheckHomeSpaceRequest
+	(*CheckHomeSpaceResponse)(nil),  // 11: skerry.v1.CheckHomeSpaceResponse
+	(*PollPilotRequest)(nil),        // 12: skerry.v1.PollPilotRequest
+	(*PollPilotResponse)(nil),       // 13: skerry.v1.PollPilotResponse
+	(*EndedExecution)(nil),          // 14: skerry.v1.EndedExecution
+	(*Allocation)(nil),              // 15: skerry.v1.Allocation
+	(*DismissPilotRequest)(nil),     // 16: skerry.v1.DismissPilotRequest
+	(*DismissPilotResponse)(nil),    // 17: skerry.v1.DismissPilotResponse
+	(*ExportExecutionRequest)(nil),  // 18: skerry.v1.ExportExecutionRequest
+	(*ExecutionPart)(nil),           // 19: skerry.v1.ExecutionPart
+	(*ExportExecutionResponse)(nil), // 20: skerry.v1.ExportExecutionResponse
+	(*ImportExecutionRequest)(nil),  // 21: skerry.v1.ImportExecutionRequest
+	(*ImportExecutionResponse)(nil), // 22: skerry.v1.ImportExecutionResponse
+	(*RunShellRequest)(nil),         // 23: skerry.v1.RunShellRequest
+	(*RunCommandRequest)(nil),       // 24: skerry.v1.RunCommandRequest
+	(*SubmitJobRequest)(nil),        // 25: skerry.v1.SubmitJobRequest
+	(*CommandSettings)(nil),         // 26: skerry.v1.CommandSettings
+	(*Verdict)(nil),                 // 27: skerry.v1.Verdict
+	(*PoolProblem)(nil),             // 28: skerry.v1.PoolProblem
+	(*timestamppb.Timestamp)(nil),   // 29: google.protobuf.Timestamp
+	(*Execution)(nil),               // 30: skerry.v1.Execution
 }
 var file_skerry_v1_runnerpool_proto_depIdxs = []int32{
-	21, // 0: skerry.v1.HeldRequest.shell:type_name -> skerry.v1.RunShellRequest
-	22, // 1: skerry.v1.HeldRequest.command:type_name -> skerry.v1.RunCommandRequest
-	23, // 2: skerry.v1.HeldRequest.job:type_name -> skerry.v1.SubmitJobRequest
-	24, // 3: skerry.v1.Held.settings:type_name -> skerry.v1.CommandSettings
+	23, // 0: skerry.v1.HeldRequest.shell:type_name -> skerry.v1.RunShellRequest
+	24, // 1: skerry.v1.HeldRequest.command:type_name -> skerry.v1.RunCommandRequest
+	25, // 2: skerry.v1.HeldRequest.job:type_name -> skerry.v1.SubmitJobRequest
+	26, // 3: skerry.v1.Held.settings:type_name -> skerry.v1.CommandSettings
 	1,  // 4: skerry.v1.HoldExecutionRequest.held:type_name -> skerry.v1.Held
 	0,  // 5: skerry.v1.HoldExecutionRequest.request:type_name -> skerry.v1.HeldRequest
-	24, // 6: skerry.v1.HoldExecutionResponse.settings:type_name -> skerry.v1.CommandSettings
+	26, // 6: skerry.v1.HoldExecutionResponse.settings:type_name -> skerry.v1.CommandSettings
 	1,  // 7: skerry.v1.ListHeldResponse.held:type_name -> skerry.v1.Held
 	0,  // 8: skerry.v1.AssignHeldResponse.request:type_name -> skerry.v1.HeldRequest
-	25, // 9: skerry.v1.EndHeldRequest.verdict:type_name -> skerry.v1.Verdict
-	13, // 10: skerry.v1.PollPilotRequest.known:type_name -> skerry.v1.Allocation
-	26, // 11: skerry.v1.PollPilotRequest.leave:type_name -> skerry.v1.PoolProblem
-	13, // 12: skerry.v1.PollPilotResponse.allocation:type_name -> skerry.v1.Allocation
-	12, // 13: skerry.v1.PollPilotResponse.ended:type_name -> skerry.v1.EndedExecution
-	27, // 14: skerry.v1.Allocation.expires:type_name -> google.protobuf.Timestamp
-	27, // 15: skerry.v1.Allocation.cutoff:type_name -> google.protobuf.Timestamp
-	26, // 16: skerry.v1.Allocation.leaving:type_name -> skerry.v1.PoolProblem
-	28, // 17: skerry.v1.ExecutionPart.record:type_name -> skerry.v1.Execution
-	17, // 18: skerry.v1.ExportExecutionResponse.part:type_name -> skerry.v1.ExecutionPart
-	17, // 19: skerry.v1.ImportExecutionRequest.part:type_name -> skerry.v1.ExecutionPart
+	27, // 9: skerry.v1.EndHeldRequest.verdict:type_name -> skerry.v1.Verdict
+	15, // 10: skerry.v1.PollPilotRequest.known:type_name -> skerry.v1.Allocation
+	28, // 11: skerry.v1.PollPilotRequest.leave:type_name -> skerry.v1.PoolProblem
+	15, // 12: skerry.v1.PollPilotResponse.allocation:type_name -> skerry.v1.Allocation
+	14, // 13: skerry.v1.PollPilotResponse.ended:type_name -> skerry.v1.EndedExecution
+	29, // 14: skerry.v1.Allocation.expires:type_name -> google.protobuf.Timestamp
+	29, // 15: skerry.v1.Allocation.cutoff:type_name -> google.protobuf.Timestamp
+	28, // 16: skerry.v1.Allocation.leaving:type_name -> skerry.v1.PoolProblem
+	30, // 17: skerry.v1.ExecutionPart.record:type_name -> skerry.v1.Execution
+	19, // 18: skerry.v1.ExportExecutionResponse.part:type_name -> skerry.v1.ExecutionPart
+	19, // 19: skerry.v1.ImportExecutionRequest.part:type_name -> skerry.v1.ExecutionPart
 	2,  // 20: skerry.v1.HoldControlService.HoldExecution:input_type -> skerry.v1.HoldExecutionRequest
 	4,  // 21: skerry.v1.HoldControlService.ListHeld:input_type -> skerry.v1.ListHeldRequest
 	6,  // 22: skerry.v1.HoldControlService.AssignHeld:input_type -> skerry.v1.AssignHeldRequest
 	8,  // 23: skerry.v1.HoldControlService.EndHeld:input_type -> skerry.v1.EndHeldRequest
-	10, // 24: skerry.v1.PilotControlService.PollPilot:input_type -> skerry.v1.PollPilotRequest
-	14, // 25: skerry.v1.PilotControlService.DismissPilot:input_type -> skerry.v1.DismissPilotRequest
-	16, // 26: skerry.v1.PilotControlService.ExportExecution:input_type -> skerry.v1.ExportExecutionRequest
-	19, // 27: skerry.v1.PilotControlService.ImportExecution:input_type -> skerry.v1.ImportExecutionRequest
-	3,  // 28: skerry.v1.HoldControlService.HoldExecution:output_type -> skerry.v1.HoldExecutionResponse
-	5,  // 29: skerry.v1.HoldControlService.ListHeld:output_type -> skerry.v1.ListHeldResponse
-	7,  // 30: skerry.v1.HoldControlService.AssignHeld:output_type -> skerry.v1.AssignHeldResponse
-	9,  // 31: skerry.v1.HoldControlService.EndHeld:output_type -> skerry.v1.EndHeldResponse
-	11, // 32: skerry.v1.PilotControlService.PollPilot:output_type -> skerry.v1.PollPilotResponse
-	15, // 33: skerry.v1.PilotControlService.DismissPilot:output_type -> skerry.v1.DismissPilotResponse
-	18, // 34: skerry.v1.PilotControlService.ExportExecution:output_type -> skerry.v1.ExportExecutionResponse
-	20, // 35: skerry.v1.PilotControlService.ImportExecution:output_type -> skerry.v1.ImportExecutionResponse
-	28, // [28:36] is the sub-list for method output_type
-	20, // [20:28] is the sub-list for method input_type
+	10, // 24: skerry.v1.HomeSpaceService.CheckHomeSpace:input_type -> skerry.v1.CheckHomeSpaceRequest
+	12, // 25: skerry.v1.PilotControlService.PollPilot:input_type -> skerry.v1.PollPilotRequest
+	16, // 26: skerry.v1.PilotControlService.DismissPilot:input_type -> skerry.v1.DismissPilotRequest
+	18, // 27: skerry.v1.PilotControlService.ExportExecution:input_type -> skerry.v1.ExportExecutionRequest
+	21, // 28: skerry.v1.PilotControlService.ImportExecution:input_type -> skerry.v1.ImportExecutionRequest
+	3,  // 29: skerry.v1.HoldControlService.HoldExecution:output_type -> skerry.v1.HoldExecutionResponse
+	5,  // 30: skerry.v1.HoldControlService.ListHeld:output_type -> skerry.v1.ListHeldResponse
+	7,  // 31: skerry.v1.HoldControlService.AssignHeld:output_type -> skerry.v1.AssignHeldResponse
+	9,  // 32: skerry.v1.HoldControlService.EndHeld:output_type -> skerry.v1.EndHeldResponse
+	11, // 33: skerry.v1.HomeSpaceService.CheckHomeSpace:output_type -> skerry.v1.CheckHomeSpaceResponse
+	13, // 34: skerry.v1.PilotControlService.PollPilot:output_type -> skerry.v1.PollPilotResponse
+	17, // 35: skerry.v1.PilotControlService.DismissPilot:output_type -> skerry.v1.DismissPilotResponse
+	20, // 36: skerry.v1.PilotControlService.ExportExecution:output_type -> skerry.v1.ExportExecutionResponse
+	22, // 37: skerry.v1.PilotControlService.ImportExecution:output_type -> skerry.v1.ImportExecutionResponse
+	29, // [29:38] is the sub-list for method output_type
+	20, // [20:29] is the sub-list for method input_type
 	20, // [20:20] is the sub-list for extension type_name
 	20, // [20:20] is the sub-list for extension extendee
 	0,  // [0:20] is the sub-list for field type_name
@@ -1581,9 +1710,9 @@ func file_skerry_v1_runnerpool_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runnerpool_proto_rawDesc), len(file_skerry_v1_runnerpool_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   23,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_skerry_v1_runnerpool_proto_goTypes,
 		DependencyIndexes: file_skerry_v1_runnerpool_proto_depIdxs,

@@ -1353,7 +1353,9 @@ type PullReplicaRequest struct {
 	// A bundle that contains tree. If set, the grant is for the bundle.
 	Bundle string `protobuf:"bytes,6,opt,name=bundle,proto3" json:"bundle,omitempty"`
 	// Only copy the bundle's objects, ahead of a visit. Garbage collection may remove them.
-	Ahead         bool `protobuf:"varint,7,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	Ahead bool `protobuf:"varint,7,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	// The workspace is on a visit, and this runner is its home. The copy fails if its size would crowd out other agents.
+	Home          bool `protobuf:"varint,8,opt,name=home,proto3" json:"home,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1433,6 +1435,13 @@ func (x *PullReplicaRequest) GetBundle() string {
 func (x *PullReplicaRequest) GetAhead() bool {
 	if x != nil {
 		return x.Ahead
+	}
+	return false
+}
+
+func (x *PullReplicaRequest) GetHome() bool {
+	if x != nil {
+		return x.Home
 	}
 	return false
 }
@@ -2292,7 +2301,7 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"not_stored\x18\b \x01(\tR\tnotStored\x1aD\n" +
 	"\x16EnvironmentCopiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcb\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdf\x01\n" +
 	"\x12PullReplicaRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\x12-\n" +
@@ -2300,7 +2309,8 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03seq\x18\x05 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06bundle\x18\x06 \x01(\tR\x06bundle\x12\x14\n" +
-	"\x05ahead\x18\a \x01(\bR\x05ahead\"A\n" +
+	"\x05ahead\x18\a \x01(\bR\x05ahead\x12\x12\n" +
+	"\x04home\x18\b \x01(\bR\x04home\"A\n" +
 	"\x13PullReplicaResponse\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05route\x18\x02 \x01(\tR\x05route\"2\n" +

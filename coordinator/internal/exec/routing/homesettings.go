@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/internal/api/cleanup"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/internal/api/visit"
 	"skerry.internal/proto/ids"
@@ -45,23 +46,24 @@ func (l launch) addObserved(ctx context.Context, need *skerryv1.Held, opts *sker
 	need.Shm = uint64(l.needs.Shm)
 	need.RequestsMemory = l.needs.Memory > 0
 	need.HasImage = opts.GetImage() != ""
+	need.Cleanup = cleanup.Request(l.body.GetShell()) || cleanup.Request(l.body.GetCommand())
 }
 
-// headOf returns the revision that a command would get if it started now. It returns "" if there is none, or the
-// environment's runner is unreachable. The command then gets the head at its start.
-func (c environmentRouter) headOf(ctx context.Context, id string) string {
+// headOf returns the revision that a command would get if it started now. It returns "" if there is none yet.
+// The command then gets the head at its start.
+func (c environmentRouter) headOf(ctx context.Context, id string) (string, error) {
 	if id == "" {
-		return ""
+		return "", nil
 	}
 	to, err := c.routeByID(ctx, ids.Environment, "options.environmentId", id)
 	if err != nil {
-		return ""
+		return "", err
 	}
-	res, _ := Forward(ctx, to, &skerryv1.ListEnvironmentsRequest{}, to.Link.Environments.ListEnvironments, Reads)
+	res, err := Forward(ctx, to, &skerryv1.ListEnvironmentsRequest{}, to.Link.Environments.ListEnvironments, Reads)
 	for _, e := range msgOf(res).GetEnvironments() {
 		if e.GetId() == id {
-			return e.GetHead()
+			return e.GetHead(), nil
 		}
 	}
-	return ""
+	return "", err
 }

@@ -172,7 +172,9 @@ func (x runnerExecutor) start(ctx context.Context, l launch) (*started, error) {
 	need, path, refusal := x.admit(inGate, l, to)
 	if path.Held {
 		refusal = cmp.Or(refusal, x.refuseHeld(inGate, l, to, path.Checkable))
-		need.Revision = x.router.environments().headOf(inGate, *l.environment())
+		if refusal == nil {
+			need.Revision, refusal = x.router.environments().headOf(inGate, *l.environment())
+		}
 		leave()
 		return x.hold(ctx, l, to.Workspace, need, refusal)
 	}

@@ -33,6 +33,19 @@ func (s StorageService) RouteMaintenance(ctx context.Context, sel *skerryv1.Work
 	return c.enterSelected(ctx, sel, ws)
 }
 
+// routeStorage is RouteMaintenance for a call about the space that a workspace takes at its home. It ends a visit that is idle.
+func (s StorageService) routeStorage(ctx context.Context, sel *skerryv1.WorkspaceSelector) (Target, error) {
+	c := s.Router
+	ws := c.selected(ctx, sel)
+	if ws == nil && auth.Caller(ctx).Role == skerryv1.RoleAdmin && sel.GetBranch() == "" {
+		ws = c.Store.Read().Workspace(sel.GetId())
+	}
+	if ws != nil && auth.Caller(ctx).Allows(ws.GetRunner()) {
+		_ = c.Visits.Recall(ctx, ws, true) // otherwise the visited runner serves the call
+	}
+	return s.RouteMaintenance(ctx, sel)
+}
+
 // forwardStorage forwards the method that call selects.
 func forwardStorage[Req, Res any](ctx context.Context, to Target, req *Req, e effect,
 	call func(rpc.StorageServiceClient, context.Context, *connect.Request[Req]) (*connect.Response[Res], error)) (*connect.Response[Res], error) {
@@ -51,7 +64,7 @@ func forwardStorage[Req, Res any](ctx context.Context, to Target, req *Req, e ef
 
 // GetStorage implements StorageServiceHandler.
 func (s StorageService) GetStorage(ctx context.Context, req *connect.Request[skerryv1.GetStorageRequest]) (*connect.Response[skerryv1.GetStorageResponse], error) {
-	to, err := s.RouteMaintenance(ctx, req.Msg.GetWorkspace())
+	to, err := s.routeStorage(ctx, req.Msg.GetWorkspace())
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +118,7 @@ func (s StorageService) PruneStorage(ctx context.Context, req *connect.Request[s
 	if err != nil {
 		return nil, err
 	}
-	to, err := s.RouteMaintenance(ctx, req.Msg.GetWorkspace())
+	to, err := s.routeStorage(ctx, req.Msg.GetWorkspace())
 	if err != nil {
 		return nil, err
 	}

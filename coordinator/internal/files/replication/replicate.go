@@ -144,7 +144,7 @@ func (s *Replicator) replicateTo(ctx context.Context, ws *raftlogv1.Workspace, t
 		return err
 	}
 	if _, err := target.Transfers.PullReplica(ctx, connect.NewRequest(&skerryv1.PullReplicaRequest{Workspace: ws.GetId(), Tree: head.GetDigest(), Source: from,
-		Epoch: ws.GetEpoch(), Seq: head.GetSeq(), Bundle: offered.GetBundle()})); err != nil {
+		Epoch: ws.GetEpoch(), Seq: head.GetSeq(), Bundle: offered.GetBundle(), Home: to == ws.GetVisitHome()})); err != nil {
 		return fmt.Errorf("pull replica to %s: %w", to, err)
 	}
 	replica := &raftlogv1.Replica{Runner: to, Epoch: ws.GetEpoch(), Seq: head.GetSeq(), Digest: head.GetDigest(), Commit: head.GetCommit(),

@@ -61,6 +61,7 @@ type Link struct {
 	Repair       rpc.RepairControlServiceClient
 	Reclaim      rpc.ReclaimControlServiceClient
 	Held         rpc.HoldControlServiceClient
+	HomeSpace    rpc.HomeSpaceServiceClient
 	Pilot        rpc.PilotControlServiceClient
 	Gangs        rpc.GangControlServiceClient
 
@@ -167,6 +168,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		Transfers:    rpc.NewTransferControlServiceClient(conn, link.BaseURL, opts...),
 		Reclaim:      rpc.NewReclaimControlServiceClient(conn, link.BaseURL, opts...),
 		Held:         rpc.NewHoldControlServiceClient(conn, link.BaseURL, opts...),
+		HomeSpace:    rpc.NewHomeSpaceServiceClient(conn, link.BaseURL, opts...),
 		Pilot:        rpc.NewPilotControlServiceClient(conn, link.BaseURL, opts...),
 		Gangs:        rpc.NewGangControlServiceClient(conn, link.BaseURL, opts...),
 		Store:        rpc.NewStoreControlServiceClient(conn, link.BaseURL, opts...),

@@ -45,6 +45,9 @@
 // time, because persistent homes, stopped instances and tool workers stay at home. The branch that a
 // visit leaves is marked as a copy: it shortens the next visit, and copies.go erases it.
 //
+// The home's disk. The snapshots of a visit go home, so the home admits each command that starts elsewhere (homespace.go).
+// It also stops a copy that would crowd out its other agents. The workspace then stays away until it is smaller.
+//
 // No growth. A pilot's branch is erased after the move, and the home's when the workspace
 // returns; until then it is the first replica. One command removes a pilot's runner,
 // certificate holder, join token and branches. Pilot names are random and reserved, so an old

@@ -324,7 +324,15 @@ func (v *visitor) begin(ctx context.Context, l *visitLine, e *entry, r *schedule
 
 // run moves a workspace if necessary, and sends a command there unless its chips have gone to others meanwhile.
 func (v *visitor) run(ctx context.Context, ws *raftlogv1.Workspace, s *stay, e *entry, to string, promised bool) (err error) {
-	if to != ws.GetRunner() {
+	if to != state.HomeOf(ws) {
+		to, err = v.admitAtHome(ctx, ws, s, e, to)
+		ws = v.store.Read().Workspace(ws.GetId())
+	}
+	if lacksRoom(err) {
+		v.chips.Withdraw(e.GetId())
+		return v.queue.refuse(ctx, e, waiting, err)
+	}
+	if err == nil && to != ws.GetRunner() {
 		err = v.move(ctx, ws, s, to)
 		ws = v.store.Read().Workspace(ws.GetId())
 	}

@@ -23,6 +23,8 @@ const _ = connect.IsAtLeastVersion1_13_0
 const (
 	// HoldControlServiceName is the fully-qualified name of the HoldControlService service.
 	HoldControlServiceName = "skerry.v1.HoldControlService"
+	// HomeSpaceServiceName is the fully-qualified name of the HomeSpaceService service.
+	HomeSpaceServiceName = "skerry.v1.HomeSpaceService"
 	// PilotControlServiceName is the fully-qualified name of the PilotControlService service.
 	PilotControlServiceName = "skerry.v1.PilotControlService"
 )
@@ -47,6 +49,9 @@ const (
 	// HoldControlServiceEndHeldProcedure is the fully-qualified name of the HoldControlService's
 	// EndHeld RPC.
 	HoldControlServiceEndHeldProcedure = "/skerry.v1.HoldControlService/EndHeld"
+	// HomeSpaceServiceCheckHomeSpaceProcedure is the fully-qualified name of the HomeSpaceService's
+	// CheckHomeSpace RPC.
+	HomeSpaceServiceCheckHomeSpaceProcedure = "/skerry.v1.HomeSpaceService/CheckHomeSpace"
 	// PilotControlServicePollPilotProcedure is the fully-qualified name of the PilotControlService's
 	// PollPilot RPC.
 	PilotControlServicePollPilotProcedure = "/skerry.v1.PilotControlService/PollPilot"
@@ -215,6 +220,80 @@ func (UnimplementedHoldControlServiceHandler) AssignHeld(context.Context, *conne
 
 func (UnimplementedHoldControlServiceHandler) EndHeld(context.Context, *connect.Request[v1.EndHeldRequest]) (*connect.Response[v1.EndHeldResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.HoldControlService.EndHeld is not implemented"))
+}
+
+// HomeSpaceServiceClient is a client for the skerry.v1.HomeSpaceService service.
+type HomeSpaceServiceClient interface {
+	// CheckHomeSpace is called before a command of one of the runner's workspaces starts on another runner.
+	// If the workspace is at home, it returns the error that the command would get there for lack of space.
+	CheckHomeSpace(context.Context, *connect.Request[v1.CheckHomeSpaceRequest]) (*connect.Response[v1.CheckHomeSpaceResponse], error)
+}
+
+// NewHomeSpaceServiceClient constructs a client for the skerry.v1.HomeSpaceService service. By
+// default, it uses the Connect protocol with the binary Protobuf Codec, asks for gzipped responses,
+// and sends uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the
+// connect.WithGRPC() or connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewHomeSpaceServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) HomeSpaceServiceClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	homeSpaceServiceMethods := v1.File_skerry_v1_runnerpool_proto.Services().ByName("HomeSpaceService").Methods()
+	return &homeSpaceServiceClient{
+		checkHomeSpace: connect.NewClient[v1.CheckHomeSpaceRequest, v1.CheckHomeSpaceResponse](
+			httpClient,
+			baseURL+HomeSpaceServiceCheckHomeSpaceProcedure,
+			connect.WithSchema(homeSpaceServiceMethods.ByName("CheckHomeSpace")),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// homeSpaceServiceClient implements HomeSpaceServiceClient.
+type homeSpaceServiceClient struct {
+	checkHomeSpace *connect.Client[v1.CheckHomeSpaceRequest, v1.CheckHomeSpaceResponse]
+}
+
+// CheckHomeSpace calls skerry.v1.HomeSpaceService.CheckHomeSpace.
+func (c *homeSpaceServiceClient) CheckHomeSpace(ctx context.Context, req *connect.Request[v1.CheckHomeSpaceRequest]) (*connect.Response[v1.CheckHomeSpaceResponse], error) {
+	return c.checkHomeSpace.CallUnary(ctx, req)
+}
+
+// HomeSpaceServiceHandler is an implementation of the skerry.v1.HomeSpaceService service.
+type HomeSpaceServiceHandler interface {
+	// CheckHomeSpace is called before a command of one of the runner's workspaces starts on another runner.
+	// If the workspace is at home, it returns the error that the command would get there for lack of space.
+	CheckHomeSpace(context.Context, *connect.Request[v1.CheckHomeSpaceRequest]) (*connect.Response[v1.CheckHomeSpaceResponse], error)
+}
+
+// NewHomeSpaceServiceHandler builds an HTTP handler from the service implementation. It returns the
+// path on which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewHomeSpaceServiceHandler(svc HomeSpaceServiceHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	homeSpaceServiceMethods := v1.File_skerry_v1_runnerpool_proto.Services().ByName("HomeSpaceService").Methods()
+	homeSpaceServiceCheckHomeSpaceHandler := connect.NewUnaryHandler(
+		HomeSpaceServiceCheckHomeSpaceProcedure,
+		svc.CheckHomeSpace,
+		connect.WithSchema(homeSpaceServiceMethods.ByName("CheckHomeSpace")),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/skerry.v1.HomeSpaceService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case HomeSpaceServiceCheckHomeSpaceProcedure:
+			homeSpaceServiceCheckHomeSpaceHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedHomeSpaceServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedHomeSpaceServiceHandler struct{}
+
+func (UnimplementedHomeSpaceServiceHandler) CheckHomeSpace(context.Context, *connect.Request[v1.CheckHomeSpaceRequest]) (*connect.Response[v1.CheckHomeSpaceResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.HomeSpaceService.CheckHomeSpace is not implemented"))
 }
 
 // PilotControlServiceClient is a client for the skerry.v1.PilotControlService service.
