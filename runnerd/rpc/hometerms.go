@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/internal/api/visit"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -95,6 +96,19 @@ func (s *submitter) applyHomeTerms(ctx context.Context, sub submission) error {
 	}
 	return problem.New(connect.CodeFailedPrecondition, problem.NoRunner, "repeat the call, or name the workspace's own runner",
 		"the command cannot visit %s: %s", s.name, obstacle)
+}
+
+// mayStartInstance reports whether a command's hints may suggest an instance. For a visit,
+// the coordinator has checked that the home runs instances.
+func (s *submitter) mayStartInstance(h http.Header) bool {
+	if h.Get(toolpolicy.InstancesHeader) == "" {
+		return false
+	}
+	limits, known, _ := visit.ReadLimits(h) // followHomeLimits returns the error
+	if onVisit := limits != nil || !known; onVisit {
+		return true
+	}
+	return s.checkInstances() == nil && s.instances.Limits().Max > 0
 }
 
 // followHomeLimits applies the limits that come with each call on a visiting workspace, and removes them after a visit.

@@ -13,7 +13,6 @@ import (
 
 	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/resources"
-	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/proto/problem"
@@ -194,7 +193,7 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	if err := s.applyNodes(h, o, &l, command); err != nil {
 		return l, err
 	}
-	l.MayStartInstance = h.Get(toolpolicy.InstancesHeader) != "" && s.checkInstances() == nil && s.instances.Limits().Max > 0
+	l.MayStartInstance = s.mayStartInstance(h)
 	if len(l.Stdin) > maxStdin {
 		return l, problem.Limit("options.stdin", fmt.Sprintf("%d bytes", maxStdin), "upload a file and read it")
 	}

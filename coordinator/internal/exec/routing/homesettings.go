@@ -27,6 +27,19 @@ func HomeLimits(directory links.Directory, ws *raftlogv1.Workspace) *skerryv1.Wo
 	return home.Inventory().Scheduling.GetSettings().GetWorkspace()
 }
 
+// homeRefusesInstances is false for a workspace that is at home.
+func homeRefusesInstances(directory links.Directory, ws *raftlogv1.Workspace) bool {
+	if ws.GetVisitHome() == "" {
+		return false
+	}
+	home := directory.Get(ws.GetVisitHome())
+	if home == nil {
+		return false
+	}
+	summary := home.Census.Report().GetSummary()
+	return summary.GetMax() == 0 || summary.GetProblem() != ""
+}
+
 func (t Target) addHomeSettings(h http.Header) {
 	if t.Workspace.GetVisitHome() != "" {
 		visit.WriteLimits(h, t.homeLimits)

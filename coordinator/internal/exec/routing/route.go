@@ -44,6 +44,8 @@ type Target struct {
 	defaulted []string
 	// homeLimits are those of a visiting workspace, if they are known.
 	homeLimits *skerryv1.WorkspaceLimits
+	// homeRefusesInstances is set for a visiting workspace whose home runs no instances.
+	homeRefusesInstances bool
 	// Waited is set for the start of an instance.
 	Waited instancerecord.Waits
 }
@@ -60,7 +62,7 @@ func (t Target) stopCause(ctx context.Context) string {
 // coordinator's own, so nothing that the caller sent under these names is in it.
 func (t Target) address(ctx context.Context, h http.Header) {
 	h.Set(skerryv1.HeaderNetworks, auth.Caller(ctx).Networks())
-	if auth.Caller(ctx).MayStartInstances() {
+	if auth.Caller(ctx).MayStartInstances() && !t.homeRefusesInstances {
 		h.Set(toolpolicy.InstancesHeader, "1")
 	}
 	if caller := auth.Caller(ctx); caller.May(skerryv1.PermissionNPU) {
@@ -276,7 +278,7 @@ func (c *Router) Reach(ws *raftlogv1.Workspace) (Target, error) {
 	}
 	view := c.Store.Read()
 	return Target{Link: live, Workspace: ws, skills: c.Skills, images: c.Images, family: view.Root(ws.GetAgent()), project: view.Agent(ws.GetAgent()).GetProject(),
-		homeLimits: HomeLimits(c.Links, ws)}, nil
+		homeLimits: HomeLimits(c.Links, ws), homeRefusesInstances: homeRefusesInstances(c.Links, ws)}, nil
 }
 
 // CheckRunner rejects a runner that the caller may not use, or that does not exist.
