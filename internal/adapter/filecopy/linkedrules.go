@@ -14,16 +14,33 @@ import (
 type linkedRules struct {
 	rules *makefile.Targets
 	links symlinks
+	// onlyLinked has the symlinks whose own rule needs the file behind them. Such a rule makes only the symlink.
+	onlyLinked map[string]bool
 }
 
-// targetNames returns the names under which a rule may write a file. If the rules know the file's real name,
-// a rule for a symlink to it is taken to make only that symlink.
-func (r linkedRules) targetNames(file string) []string {
-	names := r.links.names(file)
-	if len(names) == 1 || !r.rules.Names(file) && !r.rules.Needs(file) {
-		return names
+func (r linkedRules) findOnlyLinked() map[string]bool {
+	targets, behind, onlyLinked := map[string]time.Time{}, newChangedEntries(), map[string]bool{}
+	for end, links := range r.links.leadingTo {
+		behind.add(end, time.Unix(int64(len(behind.times)), 0)) // the time identifies the file
+		for _, link := range links {
+			if r.rules.Names(link) {
+				targets[link] = time.Time{}
+			}
+		}
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return name != file && r.links.isLink(name) })
+	if len(targets) == 0 {
+		return nil
+	}
+	for link, prerequisite := range r.rules.NewerPrerequisites(targets, linkedTimes{behind, r.links}) {
+		end, _ := r.links.resolve(link)
+		onlyLinked[link] = behind.times[end].Equal(prerequisite)
+	}
+	return onlyLinked
+}
+
+// targetNames returns the names under which a rule may write a file.
+func (r linkedRules) targetNames(file string) []string {
+	return slices.DeleteFunc(r.links.names(file), func(name string) bool { return name != file && r.onlyLinked[r.links.location(name)] })
 }
 
 func (r linkedRules) Names(file string) bool {
@@ -31,7 +48,8 @@ func (r linkedRules) Names(file string) bool {
 }
 
 func (r linkedRules) Match(file string) bool {
-	return slices.ContainsFunc(r.targetNames(file), r.rules.Match)
+	hasUnlistedNames := len(r.links.names(file)) == maxNames
+	return hasUnlistedNames || slices.ContainsFunc(r.targetNames(file), r.rules.Match)
 }
 
 func (r linkedRules) MayBuildBelow(dir string) bool {

@@ -22,21 +22,30 @@ type project struct {
 	// buildFilesAbove has those of the directories above the synced one.
 	buildFilesAbove []string
 	// The top of a larger project is local for a download, and there for an upload.
-	local   *Local
-	there   *remote
+	local *Local
+	there *remote
+	// above is the tree of a larger project, if it could be read.
+	above   side
 	targets linkedRules
 }
 
 func (p *planner) openProject(ctx context.Context, local *Local, there *remote) *project {
 	pr := &project{planner: p, synced: "."}
+	dest := local.Path
 	if p.upload {
 		pr.findInWorkspace(ctx, there)
-		pr.targets.links = pr.findSymlinks(path.Join("/workspace", there.path))
+		dest = path.Join("/workspace", there.path)
 	} else {
 		pr.findLocally(local)
-		pr.targets.links = pr.findSymlinks(local.Path)
 	}
+	if pr.synced != "." {
+		if above, err := pr.listAbove(ctx); err == nil { // a sync does not fail for what is outside its directory
+			pr.above = above
+		}
+	}
+	pr.targets.links = pr.findSymlinks(dest)
 	pr.targets.rules = pr.readTargets(ctx, local, there)
+	pr.targets.onlyLinked = pr.targets.findOnlyLinked()
 	return pr
 }
 

@@ -49,9 +49,8 @@ func (pr *project) survey(ctx context.Context) destTimes {
 	}
 	s.walk(ctx, s.base, s.tree.top)
 	if pr.synced != "." {
-		above, err := pr.listAbove(ctx)
-		found.unseen = found.unseen || err != nil // a sync does not fail for what is outside its directory
-		s.tree = above
+		found.unseen = found.unseen || pr.above.top == nil
+		s.tree = pr.above
 		s.base = "."
 		s.walk(ctx, s.base, s.tree.top)
 	}

@@ -16,7 +16,7 @@ const (
 	maxNames = 16
 )
 
-// symlinks are those that the destination has in the synced directory after the copy. All paths are in the project.
+// symlinks are those that the destination has in the project after the copy. All paths are relative to the project.
 type symlinks struct {
 	// top is the project's absolute path at the destination.
 	top string
@@ -29,13 +29,15 @@ type symlinks struct {
 // findSymlinks takes the absolute path of the synced directory at the destination.
 func (pr *project) findSymlinks(dir string) symlinks {
 	p, texts := pr.planner, map[string]string{}
-	p.dest.top.walkDirs(".", func(dir string) {
-		for name, n := range p.dest.top.at(dir).children {
-			if n.mode.Type() == fs.ModeSymlink {
-				texts[path.Join(pr.synced, dir, name)] = n.target
+	for base, top := range map[string]*node{".": pr.above.top, pr.synced: p.dest.top} {
+		top.walkDirs(".", func(dir string) {
+			for name, n := range top.at(dir).children {
+				if n.mode.Type() == fs.ModeSymlink {
+					texts[path.Join(base, dir, name)] = n.target
+				}
 			}
-		}
-	})
+		})
+	}
 	for _, s := range slices.Concat(p.deletions, p.copies) {
 		delete(texts, path.Join(pr.synced, s.path))
 	}
@@ -120,9 +122,8 @@ func (l symlinks) names(file string) []string {
 	return names
 }
 
-// isLink reports whether the last part of a name is a symlink.
-func (l symlinks) isLink(name string) bool {
+// location returns the real path of the entry that a name ends with, which may be a symlink.
+func (l symlinks) location(name string) string {
 	dir, _ := l.resolve(path.Dir(name))
-	_, found := l.texts[path.Join(dir, path.Base(name))]
-	return found
+	return path.Join(dir, path.Base(name))
 }
