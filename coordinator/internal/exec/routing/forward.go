@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/base/rpcerr"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -64,6 +65,9 @@ func Forward[Req, Res any](ctx context.Context, to Target, msg *Req, call unary[
 // Failure passes an error that the runner answered on as it is, and words one
 // of the link itself by what the call may have done.
 func (t Target) Failure(ctx context.Context, err error, e effect) error {
+	if t.unknownKey != nil && problem.Of(err).GetReason() == problem.RunnerDraining {
+		return t.unknownKey
+	}
 	if connect.IsWireError(err) {
 		return err
 	}

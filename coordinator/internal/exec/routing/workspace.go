@@ -181,10 +181,12 @@ func (c *Router) beginStart(to *Target, keyed bool) (end func(), err error) {
 	runner := c.Store.Read().Runner(name)
 	if s := links.Schedule(runner, to.Link); links.Exiting(to.Link) || (s == skerryv1.RunnerDraining || s == skerryv1.RunnerDrained) && !Migrating(runner) {
 		end()
+		refusal := drainRefusal(c.Store.Read(), *to, s)
 		if !keyed {
-			return nil, problem.Draining(name, s)
+			return nil, refusal
 		}
 		to.onlyKnown = s
+		to.unknownKey = refusal
 		return func() {}, nil
 	}
 	return end, nil

@@ -306,6 +306,9 @@ func (m *Migrator) endVisit(ctx context.Context, drained *raftlogv1.Runner, ws *
 		_, err := m.Mover.Store.Apply(ctx, settle)
 		return err
 	}
+	if m.Mover.Links.Open(drained.GetName()) == nil { // its files can be used where it is, but not on the way there
+		return rpcerr.Unreachable(drained.GetName())
+	}
 	if past { // this attempt is the last, so an idle workspace must return now
 		if err := m.Visit(ctx, ws, drained.GetName()); problem.Of(err).GetReason() != problem.WorkspaceBusy {
 			return err
