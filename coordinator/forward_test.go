@@ -64,9 +64,7 @@ func TestI3BrokenLinkIsOutcomeUnknown(t *testing.T) {
 		k.run(r)
 		ann := k.as(k.token("agent", "ann"))
 		id := r.AddExecution("ann", time.Now())
-		if _, err := ann.files.ListFiles(t.Context(), connect.NewRequest(&skerryv1.ListFilesRequest{})); err != nil {
-			t.Fatal(err)
-		}
+		ann.createWorkspace(t)
 		tests := []struct {
 			name      string
 			call      func() error
@@ -146,9 +144,7 @@ func TestFollowCancelAndBackpressure(t *testing.T) {
 		}
 		k.run(r)
 		ann := k.as(k.token("agent", "ann"))
-		if _, err := ann.files.ListFiles(t.Context(), connect.NewRequest(&skerryv1.ListFilesRequest{})); err != nil {
-			t.Fatal(err)
-		}
+		ann.createWorkspace(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		stream, err := ann.executions.FollowExecutionLogs(ctx, connect.NewRequest(
 			&skerryv1.FollowExecutionLogsRequest{ExecutionId: r.AddExecution("ann", time.Now())}))

@@ -95,6 +95,7 @@ func TestSelectors(t *testing.T) {
 			}
 			return res.Msg.GetSnapshot(), nil
 		}
+		ann.createWorkspace(t)
 		mine, err := list(ann, "", "")
 		if err != nil {
 			t.Fatal(err)
