@@ -110,7 +110,7 @@ func npuUsage(a *app) *cobra.Command {
 	req := &skerryv1.GetDeviceUsageRequest{}
 	var last time.Duration
 	c := &cobra.Command{
-		Use: "usage", Short: "Show your chip-hours on one runner, or all for an admin; skerry usage covers all runners", Args: cobra.NoArgs, Example: "  skerry npu usage --last 168h",
+		Use: "usage", Short: "Show your chip-hours by workload, or all agents' for an admin", Args: cobra.NoArgs, Example: "  skerry npu usage --last 168h",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			if last <= 0 {
 				return errors.New("last: must be greater than 0")
@@ -126,6 +126,7 @@ func npuUsage(a *app) *cobra.Command {
 		}),
 	}
 	runnerFlag(c, &req.Runner)
+	c.Flags().Lookup("runner").Usage = "count only this runner (default: all that are up)"
 	c.Flags().DurationVar(&last, "last", 30*24*time.Hour, "period to report, ending now")
 	return c
 }

@@ -89,6 +89,9 @@ func (f forwarder) route(ctx context.Context, req *message, send func(proto.Mess
 		if f.rule.Reads() {
 			return f.router.routeRead(ctx, sel, req.Message)
 		}
+		if _, saves := req.Message.(*skerryv1.SaveOutputRequest); saves {
+			return f.router.routeSave(ctx, sel)
+		}
 		return f.router.RouteWrite(ctx, sel, req.Message)
 	case skerryv1.Route_ROUTE_EXECUTION:
 		return byID(ids.Execution, f.executions.routeExecution)

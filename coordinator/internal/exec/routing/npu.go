@@ -83,11 +83,6 @@ func (s *NPUService) ListDevices(ctx context.Context, req *connect.Request[skerr
 	return res, nil
 }
 
-// GetDeviceUsage implements NPUServiceHandler.
-func (s *NPUService) GetDeviceUsage(ctx context.Context, req *connect.Request[skerryv1.GetDeviceUsageRequest]) (*connect.Response[skerryv1.GetDeviceUsageResponse], error) {
-	return onDevices(ctx, s.Router, req.Msg.GetRunner(), req.Msg, rpc.NPUServiceClient.GetDeviceUsage)
-}
-
 // ListWorkloads implements NPUServiceHandler.
 func (s *NPUService) ListWorkloads(ctx context.Context, req *connect.Request[skerryv1.ListWorkloadsRequest]) (*connect.Response[skerryv1.ListWorkloadsResponse], error) {
 	return onDevices(ctx, s.Router, req.Msg.GetRunner(), req.Msg, rpc.NPUServiceClient.ListWorkloads)

@@ -205,6 +205,17 @@ func (c *Router) AtHome(to Target) (Target, error) {
 	return c.Reach(AsWorkspace(last))
 }
 
+// routeSave is RouteSelector for an output that is saved beside a workspace. During a visit it goes to
+// the home if that is connected, because a visited runner erases all that it has of the agent later.
+func (c *Router) routeSave(ctx context.Context, sel *skerryv1.WorkspaceSelector) (Target, error) {
+	to, err := c.RouteSelector(ctx, sel)
+	home := to.Workspace.GetVisitHome()
+	if err != nil || c.Links.Open(home) == nil || !auth.Caller(ctx).Allows(home) {
+		return to, err
+	}
+	return c.Reach(&raftlogv1.Workspace{Agent: to.Workspace.GetAgent(), Runner: home})
+}
+
 // homeName returns the name that selects the agent's workspace which is on a runner now, or else that runner's.
 func homeName(view state.Reader, agent, runner string) string {
 	return cmp.Or(view.WorkspaceOf(agent, runner).GetVisitHome(), runner)
