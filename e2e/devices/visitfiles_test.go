@@ -125,3 +125,34 @@ for _ in range(4100): os.mkdir("d"); os.chdir("d")'`
 	s.wantRun(ann, ann.Start(t, "rm -r d", &skerryv1.RunOptions{Background: true}), "r2", "")
 	s.wantRun(ann, atHome, "r1", "mine\n")
 }
+
+func TestFilesKeepWhatTheyHadAtHomeWhenTheVisitedRunnerIsLost(t *testing.T) {
+	s := newSite(t, "", chips(0, ""), chips(3, ""))
+	ann, token := s.agentWithToken("ann", "r1")
+	bob, bobsToken := s.agentWithToken("bob", "r1")
+	bob.Sh(t, "mkdir -m 1777 shared")
+	ann.Write(t, "zoo.py", zoo)
+	s.listing(ann, "r1", "python3 zoo.py make home; chmod g+s .; cp -p home/setuid rewritten; mkfifo replaced; mkdir gone; mkfifo gone/fifo")
+
+	const changes = "echo new > rewritten; chmod u-s rewritten; rm -r replaced gone; echo new > replaced; echo new > home/setgid/added"
+	// The workspaces stay on r2 from the first command on.
+	beside := &skerryv1.RunOptions{Npu: 1, Background: true, Concurrent: new(true)}
+	visit := ann.Start(t, "sleep 600", beside)
+	s.awaitState(ann, visit.Id, skerryv1.StateRunning)
+	s.awaitState(bob, bob.Start(t, "sleep 600", beside).Id, skerryv1.StateRunning)
+	want := s.listing(ann, "r2", changes)
+	s.wantRun(bob, bob.Start(t, "chmod 700 shared", onChips(1)), "r2", "")
+	for _, m := range []*devtest.Mover{ann, bob} {
+		s.Eventually("the home has the last snapshot", func() bool {
+			ws := s.workspace(m)
+			return ws.GetReplication().GetSeq() == ws.GetHead().GetSeq()
+		})
+	}
+	s.Crash("r2")
+	devtest.Succeed(t, s.CA.Runners.RemoveRunner, &skerryv1.RemoveRunnerRequest{Runner: "r2", Force: true})
+	s.awaitState(ann, visit.Id, skerryv1.StateUnknown)
+	s.awaitHome(ann)
+	wantSameListing(t, "after the loss", want, s.listing(ann, "r1", "true"))
+	s.awaitEntry(token, "workspace_restored", s.workspace(ann).Id, `it has lost "rewritten"`)
+	s.awaitEntry(bobsToken, "workspace_restored", s.workspace(bob).Id, `it has lost "shared"`)
+}

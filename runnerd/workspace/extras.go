@@ -36,11 +36,8 @@ func (w *Workspace) Extras(ctx context.Context) ([]byte, error) {
 	if saved := w.savedExtras(); saved != nil && saved.Commit == commit {
 		return saved.Encode()
 	}
-	if w.aside.Load() || !w.Shown() {
-		return nil, nil
-	}
-	set, err := extras.Read(ctx, extras.Source{Dir: w.Tree(), Owner: w.hostOwner(), Commit: commit, Plain: w.plain.Load()})
-	if err != nil {
+	set, err := w.readExtras(ctx, commit)
+	if set == nil || err != nil {
 		return nil, err
 	}
 	set.ChangeTimes = w.changeTimesToCarry(ctx)
@@ -52,6 +49,19 @@ func (w *Workspace) Extras(ctx context.Context) ([]byte, error) {
 		w.manager.log.Warn("special files and attributes not saved", "workspace", w.ID, "err", err)
 	}
 	return data, nil
+}
+
+// readExtras returns nil if the extras are unknown.
+func (w *Workspace) readExtras(ctx context.Context, commit string) (*extras.Set, error) {
+	switch {
+	case w.aside.Load():
+		return nil, nil
+	case w.Shown():
+		return extras.Read(ctx, extras.Source{Dir: w.Tree(), Owner: w.hostOwner(), Commit: commit, Plain: w.plain.Load()})
+	case w.idle.dormant.Load(): // a directory with extras is never dropped
+		return extras.None(commit), nil
+	}
+	return nil, nil
 }
 
 // extrasFile is the same for all epochs of the workspace.
@@ -76,13 +86,18 @@ func (w *Workspace) hostOwner() extras.Owner {
 
 // restoreArrived restores another runner's commit with its extras. It describes the first thing that the directory lacks.
 func (w *Workspace) restoreArrived(ctx context.Context, from cas.Commit, a Arrival) (lacks string, err error) {
-	if saved := w.savedExtras(); saved != nil {
+	saved := w.savedExtras()
+	if saved != nil {
 		saved.ClearBits(w.Tree())
 	}
 	if err := w.restoreAll(ctx, from.Tree); err != nil {
 		return "", err
 	}
-	lacks = w.applyExtras(from, a.Extras)
+	if a.Extras != nil {
+		lacks = w.applyExtras(from, a.Extras)
+	} else if saved != nil {
+		lacks = w.applySaved(ctx, from, saved)
+	}
 	if lacks == "" && a.Visit {
 		shot, err := w.dir.snapshot(ctx, w.manager.store, w.snapshotOptions(""))
 		if err != nil {
@@ -104,9 +119,6 @@ func (w *Workspace) restoreArrived(ctx context.Context, from cas.Commit, a Arriv
 }
 
 func (w *Workspace) applyExtras(from cas.Commit, data []byte) (lacks string) {
-	if data == nil {
-		return ""
-	}
 	set, err := extras.Decode(data)
 	if err != nil {
 		return "its special files and attributes (" + err.Error() + ")"
@@ -115,6 +127,32 @@ func (w *Workspace) applyExtras(from cas.Commit, data []byte) (lacks string) {
 		return ""
 	}
 	return set.Apply(w.Tree(), w.hostOwner())
+}
+
+// applySaved gives a directory that was restored without a handover the extras that it had when
+// it left this runner, as far as its entries are unchanged.
+func (w *Workspace) applySaved(ctx context.Context, from cas.Commit, saved *extras.Set) (lacks string) {
+	if saved.Empty() {
+		return ""
+	}
+	set, err := w.carryOver(ctx, saved, from.Tree)
+	if err != nil { // the files matter more
+		w.manager.log.Warn("special files and attributes not restored", "workspace", w.ID, "err", err)
+		return "its special files, ACLs, and set-id and sticky bits"
+	}
+	return set.Apply(w.Tree(), w.hostOwner())
+}
+
+func (w *Workspace) carryOver(ctx context.Context, saved *extras.Set, tree cas.Digest) (*extras.Set, error) {
+	digest, err := cas.ParseDigest(saved.Commit)
+	if err != nil {
+		return nil, err
+	}
+	left, err := w.manager.store.ReadCommit(ctx, digest)
+	if err != nil {
+		return nil, err
+	}
+	return saved.CarryOver(ctx, w.manager.store, left.Tree, tree)
 }
 
 // chownTree gives the files to another owner. That alone would remove set-id bits, and leave the old owner in ACLs.

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -34,13 +35,17 @@ func (r *Restorer) reportNotStored(ctx context.Context, ws *raftlogv1.Workspace,
 	if omitted == "" || !r.Store.Read().Reclaims() {
 		return nil
 	}
-	if _, told := r.omitted.Load(ws.GetHandover()); told {
+	move := cmp.Or(ws.GetHandover(), fmt.Sprintf("%s@%d", ws.GetId(), ws.GetEpoch()))
+	if _, told := r.omitted.Load(move); told {
 		return nil
 	}
 	text := fmt.Sprintf("workspace %s moved from runner %q to %q, but %s", ws.GetId(), from, ws.GetRunner(), input.Clip(omitted, input.MaxDetail))
+	if from == ws.GetRunner() {
+		text = fmt.Sprintf("workspace %s was restored on runner %q, but %s", ws.GetId(), from, input.Clip(omitted, input.MaxDetail))
+	}
 	err := statestore.PostNotice(ctx, r.Store, &raftlogv1.InboxEntry{Agent: ws.GetAgent(), Kind: state.EntryWorkspaceRestored, Id: ws.GetId(), Text: text})
 	if err == nil {
-		r.omitted.Store(ws.GetHandover(), true)
+		r.omitted.Store(move, true)
 	}
 	return err
 }

@@ -42,7 +42,7 @@ type Restorer struct {
 	Router     router
 	Logger     *slog.Logger
 	restoring  task.KeyLock // by workspace
-	omitted    sync.Map     // the handovers whose omissions were reported
+	omitted    sync.Map     // the moves whose omissions were reported
 }
 
 // RestoreWorkspaces is a leader's task.

@@ -70,6 +70,12 @@ func (e *entry) empty() bool {
 	return e.Bits == 0 && e.Special == nil && len(e.Attributes)+len(e.ACL)+len(e.DefaultACL)+len(e.Children) == 0
 }
 
+// None returns the set of a tree that has nothing beyond its commit.
+func None(commit string) *Set { return &Set{Version: version, Commit: commit} }
+
+// Empty reports whether the tree has no extras.
+func (s *Set) Empty() bool { return s.Root.empty() }
+
 // Owner is the host user and group of a tree's files.
 type Owner struct{ UID, GID int }
 

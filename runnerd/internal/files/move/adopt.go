@@ -42,6 +42,12 @@ func (m Mover) adopt(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest) (
 		if err := m.Drain(ctx, old); err != nil {
 			return nil, err
 		}
+		// If the workspace has left without a handover, the saved extras are missing or outdated.
+		if old.Adopted() {
+			if _, err := old.Extras(ctx); err != nil {
+				return nil, err
+			}
+		}
 		if err := m.Workspaces.SetAside(ctx, old, req.GetEpoch()); err != nil {
 			return nil, err
 		}
