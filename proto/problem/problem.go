@@ -122,8 +122,8 @@ const (
 	// RunnerCordoned (failed_precondition): The runner accepts no new workspaces; `skerry runner list` shows why. Remedy: Use
 	// another runner, or run `skerry runner uncordon`.
 	RunnerCordoned = "RUNNER_CORDONED"
-	// RunnerDraining (unavailable): The runner accepts no new workspaces or executions. Remedy: Use another runner, or retry after
-	// `skerry runner uncordon`.
+	// RunnerDraining (unavailable): The runner accepts no new workspaces or executions. Remedy: Retry after `skerry runner uncordon`,
+	// or after `skerry runner drain --migrate` has moved the workspace.
 	RunnerDraining = "RUNNER_DRAINING"
 	// RunnerInUse (failed_precondition): The runner is up and not drained, or has the only copy of the data that the message names.
 	// Remedy: Drain it and reassign its workspaces before you remove it.

@@ -524,7 +524,7 @@ func (x *DrainDeviceResponse) GetDevice() *Device {
 
 type GetDeviceUsageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Runner name; empty: the one that the agent uses.
+	// Runner name; empty: the sum of all that are up.
 	Runner string `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
 	// Unset: 30 days before to.
 	From *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`

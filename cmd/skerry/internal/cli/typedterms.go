@@ -26,7 +26,7 @@ var spellings = map[string]string{
 	"oldString": "old", "pageToken": "page", "parameters": "set-parameter", "path": "path PATH REMOTE", "program": "PROG", "quota": "project agent",
 	"policy": "policy tool deny-tool require-approval", "replaceAll": "all", "role": "ROLE admin runner",
 	"runner": "runner RUNNER NAME", "runners": "runner-scope", "runnerSelector": "runner-label", "scriptPath": "script", "selector": "label", "source": "SOURCE_WS",
-	"sourceBranch": "branch", "sourceSnapshot": "snapshot", "subject": "agent runner admin", "target": "to TARGET_WS", "undoS": "undo-period",
+	"sourceBranch": "branch", "sourceSnapshot": "snapshot", "subject": "agent runner admin NAME", "target": "to TARGET_WS", "undoS": "undo-period",
 }
 
 var (

@@ -2462,7 +2462,7 @@ class NPUService:
     ) -> m.GetDeviceUsageResponse:
         """GetDeviceUsage returns the caller's total device usage. Admins see all agents.
 
-        runner: Runner name; empty: the one that the agent uses.
+        runner: Runner name; empty: the sum of all that are up.
         from_: Unset: 30 days before to.
         to: Unset: now.
         """
