@@ -56,6 +56,10 @@ func (r linkedRules) MayBuildBelow(dir string) bool {
 	return slices.ContainsFunc(r.links.names(dir), r.rules.MayBuildBelow)
 }
 
+func (r linkedRules) NamesBelow(dir string) bool {
+	return slices.ContainsFunc(r.links.names(dir), r.rules.NamesBelow)
+}
+
 func (r linkedRules) Needs(file string) bool {
 	return slices.ContainsFunc(r.links.names(file), r.rules.Needs)
 }
@@ -82,6 +86,7 @@ func (r linkedRules) IsSource(file string) bool {
 
 func (r linkedRules) IsFinal(file string) bool { return r.Names(file) && !r.MayBeInput(file) }
 func (r linkedRules) IsEmpty() bool            { return r.rules.IsEmpty() }
+func (r linkedRules) NamesOutside() bool       { return r.rules.NamesOutside() }
 func (r linkedRules) NeedsOutside() bool       { return r.rules.NeedsOutside() }
 func (r linkedRules) NeedsUnknown() bool       { return r.rules.NeedsUnknown() }
 func (r linkedRules) NeedsVariable() bool      { return r.rules.NeedsVariable() }

@@ -19,6 +19,8 @@ type destTimes struct {
 	outputs map[string]time.Time
 	// unseen is set if a rule may have a prerequisite whose time is unknown, such as one outside the project.
 	unseen bool
+	// unseenOutputs is set if a rule may have such a target, so that newestOutput may be too early.
+	unseenOutputs bool
 }
 
 // cannotOutdate reports whether a new time is safe for a copied entry even if that is an output.
@@ -38,6 +40,7 @@ type destSurvey struct {
 func (pr *project) survey(ctx context.Context) destTimes {
 	p := pr.planner
 	found := destTimes{unseen: pr.targets.NeedsOutside() || pr.targets.NeedsUnknown(), outputs: map[string]time.Time{}}
+	found.unseenOutputs = pr.targets.NamesOutside()
 	s := destSurvey{project: pr, found: &found, replaced: map[string]bool{}, tree: p.dest, base: pr.synced}
 	for _, c := range slices.Concat(p.copies, p.deletions) {
 		s.replaced[path.Join(pr.synced, c.path)] = true
@@ -50,6 +53,7 @@ func (pr *project) survey(ctx context.Context) destTimes {
 	s.walk(ctx, s.base, s.tree.top)
 	if pr.synced != "." {
 		found.unseen = found.unseen || pr.above.top == nil
+		found.unseenOutputs = found.unseenOutputs || pr.above.top == nil
 		s.tree = pr.above
 		s.base = "."
 		s.walk(ctx, s.base, s.tree.top)
@@ -68,14 +72,17 @@ func (s destSurvey) walk(ctx context.Context, at string, dir *node) {
 	}
 	hidesPrerequisites := dir.children == nil && s.targets.MayNeedBelow(at)
 	s.found.unseen = s.found.unseen || hidesPrerequisites
+	s.found.unseenOutputs = s.found.unseenOutputs || dir.children == nil && s.targets.MayBuildBelow(at)
 	for name, child := range dir.children {
 		file := path.Join(at, name)
 		isNeeded := s.targets.Needs(file) || s.targets.NeedsBelow(file)
+		isBuilt := s.targets.Names(file) || s.targets.NamesBelow(file)
 		switch {
 		case file == s.synced, s.replaced[file], s.leadsToSynced(file):
 		case child.mode.Type() == fs.ModeSymlink, child.private:
 			s.found.unseen = s.found.unseen || isNeeded || s.targets.MayNeedBelow(file)
-		case child.isDir() && holdsState(name) && !isNeeded:
+			s.found.unseenOutputs = s.found.unseenOutputs || isBuilt || s.targets.MayNeedBelow(file) && s.targets.MayBuildBelow(file)
+		case child.isDir() && holdsState(name) && !isNeeded && !isBuilt:
 		default:
 			s.add(file, child)
 			if child.isDir() {

@@ -273,6 +273,11 @@ func (t *timing) outdateOutputs(renewals changedEntries, earlier map[int64]time.
 	maps.Copy(newer, t.builtBeforeRenewal(except(outputs, newer), ofSources))
 	maps.Copy(newer, t.withoutSideFiles(except(outputs, newer)))
 	maps.Copy(newer, t.withoutOwnEdits(except(outputs, newer), own))
+	if len(newer) == 0 {
+		return
+	}
+	handEdits := t.editedByHand(outputs, t.sourceTimes())
+	var overwritten, current []*step
 	for len(newer) > 0 {
 		originals, newTimes := newChangedEntries(), map[int64]time.Time{}
 		for file, prerequisite := range newer {
@@ -287,9 +292,19 @@ func (t *timing) outdateOutputs(renewals changedEntries, earlier map[int64]time.
 			if s.time.Before(original) {
 				originals.add(file, original)
 			}
+			_, isHandEdit := handEdits[file]
+			isEqual := s.to != nil && s.from.version().same(s.to.version())
+			switch {
+			case isHandEdit && s.time.Before(original):
+				overwritten = append(overwritten, s)
+			case !isEqual && !s.time.Before(prerequisite) && t.survey().unseenOutputs:
+				current = append(current, s)
+			}
 		}
 		newer = t.outdatedAtSource(outputs, originals, newTimes)
 	}
+	t.warn("make will rebuild these copied outputs over your hand edits, because the destination has changed what they need; save the edits first", overwritten)
+	t.warn("make may miss the destination's own changes, because these copied outputs are newer; run make -B there to be sure", current)
 }
 
 // except returns the outputs that are not in found.
@@ -328,12 +343,15 @@ func (t *timing) outdate(s *step, prerequisite time.Time) {
 // timeBefore returns a time at which a copied output is older than its prerequisite.
 //
 // make may leave the file alone, whatever the rules seem to say. So a possible input of another rule stays newer than
-// the destination's outputs, unless make has rebuilt it there since the prerequisite changed. ok is false if no time does both.
+// the destination's outputs, unless make has rebuilt it there since the prerequisite changed. ok is false if no time is known to do both.
 func (t *timing) timeBefore(prerequisite time.Time, s *step) (before time.Time, ok bool) {
 	before = prerequisite.Add(-coarsest)
 	wasRebuilt := s.to != nil && t.overwrites[s.path] && !s.to.modified.Before(prerequisite)
 	if wasRebuilt || !t.project.mayBeInput(s.path) {
 		return before, true
+	}
+	if t.survey().unseenOutputs {
+		return before, false
 	}
 	newestOutput := t.survey().newestOutput
 	if !newestOutput.Before(before) {

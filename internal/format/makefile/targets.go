@@ -56,6 +56,8 @@ type Targets struct {
 	vague map[string]bool
 	// needsUnknown is set if only make can compute a prerequisite, and needsAbsolute if one has an absolute path.
 	needsUnknown, needsAbsolute bool
+	// namesAbsolute is set if a target has an absolute path.
+	namesAbsolute bool
 	// needsVariable is set if a variable names a prerequisite.
 	needsVariable bool
 	parsed        []parsedMakefile
@@ -162,6 +164,7 @@ func (t *Targets) addMakefile(file, top string, workDirs []string) {
 	t.needsVariable = t.needsVariable || slices.ContainsFunc(r.parser.prerequisites, usesVariable)
 	t.parsed = append(t.parsed, parsedMakefile{dir, r.parser})
 	t.needsAbsolute = t.needsAbsolute || slices.Contains(r.prerequisites, absolute)
+	t.namesAbsolute = t.namesAbsolute || slices.Contains(r.targets, absolute)
 }
 
 func (t *Targets) readText(file string) (string, error) {
@@ -200,6 +203,12 @@ func (t *Targets) Names(file string) bool {
 	stem := strings.TrimSuffix(file, suffix)
 	return suffix == ".o" || slices.ContainsFunc(builtIn[suffix], func(source string) bool { return t.tree.Has(stem + source) })
 }
+
+// NamesBelow reports whether a rule has a target whose path starts with a directory.
+func (t *Targets) NamesBelow(dir string) bool { return t.named.dirs[dir] }
+
+// NamesOutside reports whether a rule has a target that may be outside the tree.
+func (t *Targets) NamesOutside() bool { return t.namesAbsolute || t.named.dirs[".."] }
 
 // Needs reports whether a rule has a file as a prerequisite. It misses those that only make could compute.
 func (t *Targets) Needs(file string) bool { return t.needed.has(file) }
