@@ -103,7 +103,7 @@ func TestADrainOfAHomeThatIsDownEndsAndLetsAVisitContinue(t *testing.T) {
 }
 
 func TestADrainedHomeRefusesCommandsWithRemediesThatWork(t *testing.T) {
-	const remedy = "after it is uncordoned, or ask an admin to move your workspace: skerry runner drain r1 --migrate"
+	const remedy = "after it is uncordoned, or after a drain of r1 with --migrate has moved your workspace (skerry runner drain)"
 	s := newSite(t, "", chips(0, ""), chips(2, ""))
 	ann, bob := s.agentOn("ann", "r1"), s.agentOn("bob", "r1")
 	training, finish := s.train(bob)

@@ -3,6 +3,7 @@ package routing
 import (
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 )
 
@@ -22,7 +23,7 @@ func drainRefusal(view state.Reader, to Target, schedule string) *problem.Error 
 		e.Remedy = "repeat the call when its pod has been replaced"
 	default:
 		e.Message += "; it is the home of your workspace, so no other runner can take the call"
-		e.Remedy = "repeat the call after it is uncordoned, or ask an admin to move your workspace: skerry runner drain " + name + " --migrate"
+		e = e.Suggest("repeat the call after it is uncordoned, or after a drain of %s with --migrate has moved your workspace (%s)", name, action.DrainRunner)
 	}
 	return e
 }

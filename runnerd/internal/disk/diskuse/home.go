@@ -43,8 +43,7 @@ func (h Home) Room(ctx context.Context, size, pending int64) error {
 	limits, err := h.Guard.space.Limits(ctx)
 	for _, l := range limits {
 		if !l.Counts && crowds(l, size, pending) {
-			e := problem.New(connect.CodeResourceExhausted, problem.LimitExceeded,
-				"delete files (a plain rm command still runs), then drop old snapshots: skerry workspace prune --keep 1; or ask an admin to free space (skerry runner storage)",
+			e := problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, deleteAndPrune+"; or ask an admin to free space",
 				"the workspace's home runner has no room for the %s or more that were written during a visit: it is near its limit of %s", units.FormatSize(uint64(size)), l.Text)
 			e.Limit = l.Text
 			return e

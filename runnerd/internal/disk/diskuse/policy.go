@@ -65,6 +65,11 @@ func refusal(limits []upkeep.Limit, all map[string]*Use, agent string) (refused 
 	return refused
 }
 
+const (
+	prune          = "drop old snapshots: skerry workspace prune --keep 1"
+	deleteAndPrune = "delete files (a plain rm command still runs), then " + prune
+)
+
 // part is one kind of an agent's use, with its amounts and the way to free it.
 type part struct {
 	what, remedy string
@@ -76,8 +81,7 @@ type part struct {
 
 // largestPart returns the kind of use that counts most towards a limit.
 func (u *Use) largestPart(l upkeep.Limit) part {
-	const prune = "drop old snapshots: skerry workspace prune --keep 1"
-	largest := part{"files and their latest snapshot", "delete files (a plain rm command still runs), then " + prune, u.FileBytes + u.SnapshotBytes, u.inodes, true}
+	largest := part{"files and their latest snapshot", deleteAndPrune, u.FileBytes + u.SnapshotBytes, u.inodes, true}
 	for _, p := range []part{
 		{"old snapshots", prune, 2 * u.HistoryBytes, 0, true}, // preferred to deleting files
 		{"environments", "delete environments that you no longer need: skerry env delete", u.EnvironmentBytes, 0, true},
