@@ -64,7 +64,9 @@ func TestI3BrokenLinkIsOutcomeUnknown(t *testing.T) {
 		k.run(r)
 		ann := k.as(k.token("agent", "ann"))
 		id := r.AddExecution("ann", time.Now())
-		ann.createWorkspace(t)
+		if _, err := ann.files.ListFiles(t.Context(), connect.NewRequest(&skerryv1.ListFilesRequest{})); err != nil {
+			t.Fatal(err)
+		}
 		tests := []struct {
 			name      string
 			call      func() error
@@ -144,7 +146,9 @@ func TestFollowCancelAndBackpressure(t *testing.T) {
 		}
 		k.run(r)
 		ann := k.as(k.token("agent", "ann"))
-		ann.createWorkspace(t)
+		if _, err := ann.files.ListFiles(t.Context(), connect.NewRequest(&skerryv1.ListFilesRequest{})); err != nil {
+			t.Fatal(err)
+		}
 		ctx, cancel := context.WithCancel(t.Context())
 		stream, err := ann.executions.FollowExecutionLogs(ctx, connect.NewRequest(
 			&skerryv1.FollowExecutionLogsRequest{ExecutionId: r.AddExecution("ann", time.Now())}))

@@ -252,15 +252,3 @@ func newNamed(name string) *coordinatortest.Runner {
 	r.Dial = dial
 	return r
 }
-
-// createWorkspace gives an agent its first workspace, and starts no execution.
-func (a api) createWorkspace(t *testing.T) {
-	t.Helper()
-	upload := a.files.UploadFile(t.Context())
-	if err := upload.Send(&skerryv1.UploadFileRequest{Part: &skerryv1.UploadFileRequest_Header{Header: &skerryv1.UploadHeader{Path: "first"}}}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := upload.CloseAndReceive(); err != nil {
-		t.Fatal(err)
-	}
-}

@@ -201,7 +201,7 @@ func TestEndsOfANewLog(t *testing.T) {
 		r := newNamed("r1")
 		stop := k.run(r)
 		ann := k.as(k.token("agent", "ann"))
-		ann.createWorkspace(t)
+		must[skerryv1.ListFilesResponse](t)(ann.files.ListFiles(t.Context(), connect.NewRequest(&skerryv1.ListFilesRequest{})))
 		end := func() string {
 			id := ids.New(ids.Execution, k.state.Read().Runner("r1").GetNumber(), time.Now()).String()
 			r.End("ann", id, skerryv1.StateCompleted)

@@ -95,7 +95,6 @@ func TestSelectors(t *testing.T) {
 			}
 			return res.Msg.GetSnapshot(), nil
 		}
-		ann.createWorkspace(t)
 		mine, err := list(ann, "", "")
 		if err != nil {
 			t.Fatal(err)

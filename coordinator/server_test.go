@@ -153,7 +153,7 @@ func TestServeStopsWithOpenStreams(t *testing.T) {
 		}
 		k.run(r)
 		ann := k.as(k.token("agent", "ann"))
-		ann.createWorkspace(t)
+		must[skerryv1.ListFilesResponse](t)(ann.files.ListFiles(t.Context(), connect.NewRequest(&skerryv1.ListFilesRequest{})))
 		stream, err := ann.executions.FollowExecutionLogs(t.Context(), connect.NewRequest(
 			&skerryv1.FollowExecutionLogsRequest{ExecutionId: r.AddExecution("ann", time.Now())}))
 		if err != nil || !stream.Receive() {

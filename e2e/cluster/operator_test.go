@@ -164,7 +164,7 @@ type writer struct {
 
 func newWriter(b *testbed, policy string) *writer {
 	w := &writer{b: b, token: b.newAgent("writer-" + policy), policy: policy, files: map[string]uint64{}, inbox: "0"}
-	b.as(w.token, "OutputService/SaveOutput", map[string]any{"text": "x"}, nil) // creates the workspace without a commit
+	b.as(w.token, "FileService/ListFiles", map[string]any{}, nil)
 	b.as(w.token, "WorkspaceService/SetReplication", map[string]any{"workspace": w.workspace().ID, "policy": policy}, nil)
 	return w
 }

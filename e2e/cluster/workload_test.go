@@ -191,7 +191,7 @@ func (c *client) workspaceLife(string, string) {
 		other := &client{workload: c.workload, ctx: c.ctx, random: rand.New(rand.NewPCG(c.random.Uint64(), 0)), id: int(c.next.Add(1))}
 		both.Go(func() {
 			other.record(&other.id, step{thing, create}, func() seen {
-				o := other.call(made.Secret, "OutputService/SaveOutput", map[string]any{"text": "x"}, nil)
+				o := other.call(made.Secret, "FileService/ListFiles", map[string]any{}, nil)
 				if o.kind != done {
 					o.kind = unknown // it may have been placed, and the runner not reached
 				}

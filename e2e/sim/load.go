@@ -100,11 +100,11 @@ func (s *sim) assign(ctx context.Context, at *daemon, named bool, callers int, l
 
 func (s *sim) firstCall(ctx context.Context, at *daemon, n int, named bool) error {
 	c := rpc.NewFileServiceClient(s.client(s.tokens[freshName(n)]), at.endpoint())
-	req := &skerryv1.WriteFileRequest{Path: "first"} // a read would place no workspace
+	req := &skerryv1.ListFilesRequest{}
 	if named {
 		req.Workspace = &skerryv1.WorkspaceSelector{Runner: runnerName(1 + n%(s.world.runners-1))}
 	}
-	if _, err := c.WriteFile(ctx, connect.NewRequest(req)); err != nil {
+	if _, err := c.ListFiles(ctx, connect.NewRequest(req)); err != nil {
 		return fmt.Errorf("first call of %s: %w", freshName(n), err)
 	}
 	return nil

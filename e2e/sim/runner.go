@@ -160,12 +160,12 @@ func (control) WatchEnds(ctx context.Context, _ *connect.Request[skerryv1.WatchE
 	}
 }
 
-// files is FileService: it stores nothing.
+// files is FileService: every workspace is empty.
 type files struct {
 	rpc.UnimplementedFileServiceHandler
 }
 
-// WriteFile implements FileServiceHandler.
-func (files) WriteFile(context.Context, *connect.Request[skerryv1.WriteFileRequest]) (*connect.Response[skerryv1.WriteFileResponse], error) {
-	return connect.NewResponse(&skerryv1.WriteFileResponse{}), nil
+// ListFiles implements FileServiceHandler.
+func (files) ListFiles(context.Context, *connect.Request[skerryv1.ListFilesRequest]) (*connect.Response[skerryv1.ListFilesResponse], error) {
+	return connect.NewResponse(&skerryv1.ListFilesResponse{}), nil
 }

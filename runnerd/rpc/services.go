@@ -16,7 +16,6 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/api/firstread"
 	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -294,23 +293,20 @@ func forAgents(path string, service http.Handler) (string, http.Handler) {
 
 // workspaceOf opens the workspace that the coordinator routed the call to.
 func workspaceOf(ctx context.Context, m *workspace.Manager, h http.Header) (*workspace.Workspace, error) {
-	return routedTo(ctx, m, h, m.Get)
+	return routedTo(ctx, h, m.Get)
 }
 
 // committedOf is workspaceOf for a call that reads only snapshots.
 func committedOf(ctx context.Context, m *workspace.Manager, h http.Header) (*workspace.Workspace, error) {
-	return routedTo(ctx, m, h, m.Committed)
+	return routedTo(ctx, h, m.Committed)
 }
 
-func routedTo(ctx context.Context, m *workspace.Manager, h http.Header, open func(ctx context.Context, id, agent string, epoch uint64) (*workspace.Workspace, error)) (*workspace.Workspace, error) {
+func routedTo(ctx context.Context, h http.Header, open func(ctx context.Context, id, agent string, epoch uint64) (*workspace.Workspace, error)) (*workspace.Workspace, error) {
 	if err := requireAgent(h); err != nil {
 		return nil, err
 	}
 	if j := joinerOf(ctx); j != nil {
 		return j.copy, nil
-	}
-	if firstread.Marked(h) {
-		return m.Blank(h.Get(skerryv1.HeaderAgent)), nil
 	}
 	if _, err := ids.Parse(ids.Branch, h.Get(skerryv1.HeaderWorkspace)); err == nil {
 		return nil, problem.Invalid("workspace.branch", "list, search, read or download its files, without live", "has only the final files of a rank")

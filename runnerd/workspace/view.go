@@ -23,9 +23,6 @@ func (w *Workspace) View(ctx context.Context, snapshot string) (*View, error) {
 // LiveView reads the directory as it is, without waiting for writers. Its entries
 // have no digests, and a file is read up to the size that it had when opened.
 func (w *Workspace) LiveView() (*View, error) {
-	if w.ID == blankID { // it has no directory
-		return w.manager.reader.snapshot(cas.Digest{}), nil
-	}
 	switch w.Status().GetState() {
 	case skerryv1.WorkspaceFenced:
 		return nil, problem.Invalid("live", "read it without live", "a branch has only committed files")

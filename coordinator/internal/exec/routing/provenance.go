@@ -18,9 +18,6 @@ import (
 // and executions, the coordinators where transfers came from, and
 // artifacts.
 func (s *FileService) GetFileProvenance(ctx context.Context, req *connect.Request[skerryv1.GetFileProvenanceRequest]) (*connect.Response[skerryv1.GetFileProvenanceResponse], error) {
-	if to, ok := s.Router.routeFirstRead(ctx, req.Msg.GetWorkspace()); ok {
-		return Forward(ctx, to, req.Msg, to.Link.Files.GetFileProvenance, Reads)
-	}
 	to, err := s.Router.RouteRecords(ctx, req.Msg.GetWorkspace())
 	if err != nil {
 		return nil, err

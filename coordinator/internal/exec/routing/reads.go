@@ -8,9 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/access/auth"
-	"skerry.internal/internal/api/firstread"
 	"skerry.internal/proto/problem"
-	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -32,39 +30,11 @@ func (c *Router) routeExisting(ctx context.Context, sel *skerryv1.WorkspaceSelec
 	return Target{}, e.Because(errNoWorkspace)
 }
 
-// routeFirstRead returns a runner that responds for an agent without a workspace, as it would for an
-// empty one. A workspace that the read created would become the agent's usual one, on a runner that
-// was chosen without the needs of its first command. ok is false if the call takes the usual route.
-func (c *Router) routeFirstRead(ctx context.Context, sel *skerryv1.WorkspaceSelector) (_ Target, ok bool) {
-	id, view, name := auth.Caller(ctx), c.Store.Read(), sel.GetRunner()
-	agent := view.Agent(id.Subject)
-	byRunner := sel.GetId() == "" && sel.GetBranch() == ""
-	if !byRunner || usualRunner(view, id) != "" || agent == nil || agent.GetDeletion() != "" {
-		return Target{}, false
-	}
-	if name == "" {
-		name, _ = c.Placer.placeAgent(view, id, Request{}) // the usual route reports the error
-	}
-	l := c.Links.Open(name)
-	if l == nil || l.APILevel < firstread.Level || !id.Allows(name) || view.PoolRunner(name) || view.WorkspaceNamed(id.Subject, name) != nil {
-		return Target{}, false
-	}
-	to, err := c.Reach(&raftlogv1.Workspace{Agent: id.Subject, Runner: name})
-	to.firstRead = true
-	return to, err == nil
-}
-
 // routeRead is routeExisting for a request that reads a workspace. A client that checks a path before
 // it writes there needs the error that an empty workspace would give.
 func (c *Router) routeRead(ctx context.Context, sel *skerryv1.WorkspaceSelector, req proto.Message) (Target, error) {
-	download, _ := req.(*skerryv1.DownloadFileRequest)
-	if download.GetBeforeUpload() {
+	if download, ok := req.(*skerryv1.DownloadFileRequest); ok && download.GetBeforeUpload() {
 		return c.RouteSelector(ctx, sel)
-	}
-	if !download.GetManifest() { // a sync records the workspace's id, which comes with the manifest
-		if to, ok := c.routeFirstRead(ctx, sel); ok {
-			return to, nil
-		}
 	}
 	to, err := c.routeExisting(ctx, sel)
 	if _, hasPath := req.(interface{ GetPath() string }); hasPath && errors.Is(err, errNoWorkspace) {

@@ -17,7 +17,6 @@ import (
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/ending"
-	"skerry.internal/internal/api/firstread"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/internal/telemetry/traceparent"
@@ -37,11 +36,11 @@ type Target struct {
 	images    EnsureImage
 	// onlyKnown, when set, is the schedule that lets the runner start nothing new.
 	onlyKnown string
+	// execution, when set, is the id that a storage runner gave to what the call starts.
 	// unknownKey, when set, replaces the runner's error for a key that has started nothing.
 	unknownKey error
 	// firstRead says that the agent has no workspace, and that the call must not create one.
 	firstRead bool
-	// execution, when set, is the id that a storage runner gave to what the call starts.
 	execution string
 	// terms, when set, are the settings that the home has resolved for what the call starts.
 	terms *skerryv1.HomeTerms
@@ -75,9 +74,6 @@ func (t Target) address(ctx context.Context, h http.Header) {
 	}
 	if t.onlyKnown != "" {
 		h.Set(skerryv1.HeaderOnlyKnown, t.onlyKnown)
-	}
-	if t.firstRead {
-		firstread.Mark(h)
 	}
 	if t.execution != "" {
 		h.Set(skerryv1.HeaderExecution, t.execution)
