@@ -13,15 +13,15 @@ import (
 	"skerry.internal/runnerd/journal"
 )
 
-// sharedSite has two root runners with one chip each, and the same directory as their volume "lab".
-func sharedSite(t *testing.T) site {
+// sharedSite has two root runners with the same directory as their volume "lab". r2 has one chip.
+func sharedSite(t *testing.T, homeChips int) site {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("only a root daemon gives agents their own UIDs")
 	}
 	_, shared := volumeAt(t, "shared_id: 'nfs1:/lab'")
-	config := chips(1, "") + "volumes: {lab: " + shared + "}\n"
-	return newSite(t, "", config, config)
+	volumes := "volumes: {lab: " + shared + "}\n"
+	return newSite(t, "", chips(homeChips, "")+volumes, chips(1, "")+volumes)
 }
 
 func (s site) labAgent(name string) *devtest.Mover {
@@ -44,7 +44,7 @@ func appendOwn(own, other string) string {
 }
 
 func TestAnAgentOwnsItsFilesOnASharedVolumeFromEveryRunner(t *testing.T) {
-	s := sharedSite(t)
+	s := sharedSite(t, 1)
 	// Each is the first agent of its runner.
 	ann, bob := s.labAgent("ann"), s.labAgent("bob")
 	s.wantRun(ann, ann.Start(t, appendOwn("ann", "bob"), withLab("r1")), "r1", "1\n")
@@ -61,20 +61,8 @@ func TestAnAgentOwnsItsFilesOnASharedVolumeFromEveryRunner(t *testing.T) {
 }
 
 func TestAnAgentKeepsTheUIDThatARunnerGaveItEarlier(t *testing.T) {
-	s := sharedSite(t)
-	s.Crash("r1")
-	j, err := journal.Open(t.Context(), s.Dir+"/r1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	uid, err := j.AgentUID(t.Context(), "old", 2_000_000_000, 10_000)
-	if closeErr := j.Close(); err != nil || closeErr != nil {
-		t.Fatal(err, closeErr)
-	}
-	s.Nodes["r1"].Start()
-	s.Up("r1")
-	s.awaitFree("r1")
-
+	s := sharedSite(t, 1)
+	uid := s.giveLocalUID("r1", "old")
 	old, bob := s.labAgent("old"), s.labAgent("bob")
 	s.wantRun(old, old.Start(t, appendOwn("old", "bob"), withLab("r1")), "r1", "1\n")
 	if got := ownerOf(t, s.Dir+"/r1/workspaces/"+s.workspace(old).Id+"/tree"); got != uid {
@@ -87,6 +75,24 @@ func TestAnAgentKeepsTheUIDThatARunnerGaveItEarlier(t *testing.T) {
 	s.awaitReason(old, e.Id, "another UID")
 	release()
 	s.wantRun(old, e, "r1", "2\ndenied\n")
+}
+
+// giveLocalUID restarts a runner with an agent to which it has given a UID itself, as those of 0.7 do.
+func (s site) giveLocalUID(runner, agent string) uint32 {
+	s.t.Helper()
+	s.Crash(runner)
+	j, err := journal.Open(s.t.Context(), s.Dir+"/"+runner)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	uid, err := j.AgentUID(s.t.Context(), agent, 2_000_000_000, 10_000)
+	if closeErr := j.Close(); err != nil || closeErr != nil {
+		s.t.Fatal(err, closeErr)
+	}
+	s.Nodes[runner].Start()
+	s.Up(runner)
+	s.awaitFree(runner)
+	return uid
 }
 
 func ownerOf(t *testing.T, path string) uint32 {

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/api/visit"
 	"skerry.internal/internal/format/units"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -29,7 +30,7 @@ func showResolved(c *skerryv1.Command, req *skerryv1.HoldExecutionRequest) {
 	if held.GetRequestsMemory() {
 		c.MemoryBytes = held.GetMemory()
 	}
-	if home := held.GetSettings(); home != nil {
+	if home := held.GetSettings(); home != nil && !visit.OnlyOwner(home) {
 		c.TimeoutS = cmp.Or(held.GetTimeoutS(), uint32(home.GetDefaultTimeout().GetSeconds()))
 		c.Network = cmp.Or(held.GetNetwork(), home.GetDefaultNetwork(), skerryv1.NetworkNone)
 	}

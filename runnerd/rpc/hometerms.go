@@ -20,6 +20,10 @@ import (
 
 // resolveSettings returns the settings with which this runner would run a command that it holds as its home.
 func (s *submitter) resolveSettings(ctx context.Context, held *skerryv1.Held) (*skerryv1.CommandSettings, error) {
+	if visit.OnlyOwner(held.GetSettings()) {
+		owner, err := s.hostOwner(ctx, held.GetAgent(), held.GetProject())
+		return &skerryv1.CommandSettings{Owner: owner}, err
+	}
 	// The runner that the workspace visits may allow more.
 	if _, err := s.timeout(held.GetTimeoutS()); err != nil && held.GetWorkloadId() == "" {
 		return nil, err

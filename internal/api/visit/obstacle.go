@@ -107,7 +107,7 @@ func (c Command) unequalKeys(home *skerryv1.HomeTerms, there map[string]string) 
 
 // OtherVolume is the obstacle of a volume that is not known to be the home's.
 func OtherVolume(name, home string) string {
-	return fmt.Sprintf("its volume %s may not be that of %s; if it is, an admin can give both runners the same volumes.%[1]s.shared_id and writable", name, home)
+	return fmt.Sprintf("its volume %s may not be that of %s; if it is, an admin can give the runners the same volumes.%[1]s.shared_id and writable", name, home)
 }
 
 func union(a, b map[string]string) map[string]string {

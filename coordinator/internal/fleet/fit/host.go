@@ -67,6 +67,8 @@ type Work struct {
 	// Command is such work as the rule of visits sees it. Terms are nil if the home has resolved no settings for it.
 	Command visit.Command
 	Terms   *skerryv1.HomeTerms
+	// Owner is the host user that the home gives a command with volumes. It is nil before the home has accepted the command.
+	Owner *skerryv1.HostOwner
 }
 
 // WorkOf describes a queued request, whose token has the runner scope.

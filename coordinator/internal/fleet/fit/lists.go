@@ -35,7 +35,7 @@ var (
 	// LikeOldHome replaces it if the home is too old to report its settings.
 	LikeOldHome = List{sameArchitecture, sameTier, sameDefaults, sameLabels, sameChips, withoutVolumes}
 	// InsteadOfHome replaces it if the home can never run the command. The other runner's settings then apply.
-	InsteadOfHome = List{sameArchitecture, sameTier, sameDefaults, sameLabels, sameChips}
+	InsteadOfHome = List{sameArchitecture, sameTier, sameDefaults, sameLabels, sameChips, sameVolumes}
 	// Visit decides whether a runner takes visits now.
 	Visit = List{inScope, connected, executes, takesDirectWork, knowsVisits, notCordoned, notDraining, healthy}
 

@@ -77,13 +77,22 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 	view, home := f.store.Read(), state.HomeOf(ws)
 	c := &choices{at: time.Now(), epoch: ws.GetEpoch(), bound: f.bound(ws, h)}
 	work := f.workOf(caller, ws, h)
-	c.lacks = fit.Command.Reject(work.Home, work)
+	likeHome, present, migrated := likeness(h, work), work.Home, work.Home.Name != home
+	if migrated {
+		present = f.describe(ws, home)
+	}
+	c.lacks = fit.Command.Reject(present, work)
 	c.home = c.lacks.Reason == "" && !misfits[home] && cmp.Or(h.GetRunner(), home) == home
+	if c.home && migrated && present.Up && !likeHome.Fits(present, work) {
+		c.home = false
+		c.lacks.Message = "it has become that while the command waited"
+		c.add(home, fit.Rejection{}, likeHome.Reject(present, work).Message)
+	}
 	if c.home && c.bound != "" && h.GetNodes() < 2 && ws.GetVisitHome() == "" {
 		return c
 	}
-	refuses, likeHome := f.workspaces.Hosts(ws), likeness(h, work)
-	hasFreeChips := map[string]bool{}
+	refuses, hasFreeChips := f.workspaces.Hosts(ws), map[string]bool{}
+	var alike []*fit.Host
 	for _, r := range f.placer.RunnersToVisit(view, ws.GetAgent()) {
 		host := f.hostOf(r)
 		if r.Name == ws.GetRunner() && r.Schedule == skerryv1.RunnerCordoned { // its workspaces stay usable
@@ -96,7 +105,8 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 		}
 		reachable := c.bound == "" || r.Name == ws.GetRunner() && h.GetRunner() == "" || r.Name == h.GetRunner()
 		c.barred = c.barred || !reachable && able && service.Reason == "" && h.GetRunner() == "" && !ws.GetStays()
-		if r.Name == home || misfits[r.Name] || !reachable {
+		wasLeft := r.Name == work.Home.Name && service.Reason != "" // its drain has migrated the workspace
+		if r.Name == home || wasLeft || misfits[r.Name] || !reachable {
 			continue
 		}
 		switch service.Reason {
@@ -109,11 +119,18 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 			}
 		case fit.OutOfScope, fit.Storage, fit.Pilot, fit.TooOld:
 		default:
+			if able && likeHome.Fits(host, work) {
+				alike = append(alike, host)
+			}
 			if able {
 				hasFreeChips[r.Name] = r.Devices[skerryv1.DeviceNPU].Free >= h.GetNpus()
 				c.add(r.Name, service, cmp.Or(likeHome.Reject(host, work).Message, refuses(r.Name), f.lacksSpace(view, ws, r.Name, s.hasCopy(r.Name))))
 			}
 		}
+	}
+	if why := fit.AmbiguousVolume(alike, work); why != "" {
+		c.visits, c.later = nil, false
+		c.unlike = slices.Insert(c.unlike, 0, fit.Rejection{Runner: alike[0].Name, Reason: fit.Unlike, Message: why})
 	}
 	// A waiting command reports the first of these.
 	slices.SortStableFunc(c.unlike, func(a, b fit.Rejection) int {

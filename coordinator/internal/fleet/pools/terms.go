@@ -4,22 +4,34 @@ import (
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/fleet/fit"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/visit"
+	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // workOf describes a held command of a permanent runner.
 func (f *finder) workOf(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held) *fit.Work {
-	home := state.HomeOf(ws)
+	home := f.acceptedBy(ws, h)
 	work := fit.WorkOf(h, caller.Runners)
 	work.Granted = caller.GrantsNetwork(h.GetNetwork())
 	work.SameLabels = f.scheduler.Settings().InterchangeableBy
 	work.Home = f.describe(ws, home)
 	work.Command = fit.CommandOf(h)
-	if h.GetSettings() != nil {
+	work.Owner = h.GetSettings().GetOwner()
+	if h.GetSettings() != nil && !visit.OnlyOwner(h.GetSettings()) {
 		work.Terms = work.Command.Terms(home, h.GetSettings(), work.Home.Scheduling.GetSettings().GetContent())
 	}
 	return work
+}
+
+// acceptedBy returns the runner that was a command's home at its submission. A migration can give the workspace another meanwhile.
+func (f *finder) acceptedBy(ws *raftlogv1.Workspace, h *skerryv1.Held) string {
+	id, err := ids.Parse(ids.Execution, h.GetId())
+	if holder := f.store.Read().RunnerByNumber(id.Runner()); err == nil && holder != nil {
+		return holder.GetName()
+	}
+	return state.HomeOf(ws)
 }
 
 func (f *finder) describe(ws *raftlogv1.Workspace, runner string) *fit.Host {
@@ -38,8 +50,12 @@ func homeMayRun(work *fit.Work) bool {
 // addSettings gives a new command the settings that its home has reported, unless the home can never run it.
 // The home replaces them when it accepts the command.
 func (f *finder) addSettings(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held) {
-	if work := f.workOf(caller, ws, h); homeMayRun(work) {
-		h.Settings = work.Home.Scheduling.GetSettings().GetCommand()
+	work := f.workOf(caller, ws, h)
+	switch reported := work.Home.Scheduling.GetSettings(); {
+	case homeMayRun(work):
+		h.Settings = reported.GetCommand()
+	case reported != nil && len(h.GetVolumes()) > 0:
+		h.Settings = &skerryv1.CommandSettings{} // the home adds only the owner
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/base/input"
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/internal/fleet/fit"
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/internal/fleet/schedule"
 	"skerry.internal/coordinator/internal/fleet/scheduler"
@@ -228,6 +229,9 @@ func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e 
 		}
 	} else if anchor != "" && len(eligible) > 0 {
 		e.obstacle = wait{waitreason.Workspace, "its workspace to be free to leave " + ws.GetRunner() + ": " + anchor}
+		if at := slices.IndexFunc(c.unlike, func(r fit.Rejection) bool { return r.Runner == ws.GetRunner() }); at >= 0 {
+			e.obstacle.text += "; it cannot run there: " + c.unlike[at].Message
+		}
 		return false
 	} else {
 		e.obstacle = s.noRunner(eligible)

@@ -1,0 +1,81 @@
+package devices
+
+import (
+	"strings"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// ownLab configures a runner whose writable volume "lab" is a disk of its own.
+func ownLab(t *testing.T, count int, labels string) string {
+	t.Helper()
+	_, volume := volumeAt(t, "")
+	return chips(count, labels) + "volumes: {lab: " + volume + "}\n"
+}
+
+// wantRefusal also accepts a refusal after the call has returned.
+func (s site) wantRefusal(m *devtest.Mover, o *skerryv1.RunOptions, text string) {
+	s.t.Helper()
+	e, err := m.TryShell(s.t, "true", o)
+	if err == nil {
+		e = m.Wait(s.t, e.Id)
+	}
+	if err != nil && !strings.Contains(err.Error(), text) || err == nil && !strings.Contains(e.GetVerdict().GetDetail(), text) {
+		s.t.Fatalf("want a refusal with %q, got %v, %v", text, e, err)
+	}
+}
+
+func TestAWritableVolumeIsNotSwappedForLackOfChips(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "", ownLab(t, 1, ""), ownLab(t, 2, "big: 'yes'"))
+	ann, lab := s.labAgent("ann"), []string{"lab"}
+	s.wantRun(ann, ann.Start(t, "echo 100 >/data/lab/step", withLab("r1")), "r1", "")
+	s.wantRefusal(ann, &skerryv1.RunOptions{Npu: 2, Volumes: lab}, "volumes.lab.shared_id")
+	s.wantRun(ann, ann.Start(t, "ls /data/lab", &skerryv1.RunOptions{Npu: 2, Volumes: lab, RunnerSelector: []string{"big=yes"}}), "r2", "")
+
+	job := ann.Start(t, "sleep 600", onChips(2))
+	s.awaitState(ann, job.Id, skerryv1.StateRunning)
+	s.wantRefusal(ann, &skerryv1.RunOptions{Join: job.Id, Volumes: lab}, "volumes.lab.shared_id")
+	beside := ann.Start(t, "cat /data/lab/step", &skerryv1.RunOptions{Concurrent: new(true), Background: true, Volumes: lab})
+	s.awaitReason(ann, beside.Id, "it cannot run there: its volume lab")
+	s.Cancel(ann.Client, job.Id)
+	s.wantRun(ann, beside, "r1", "100\n")
+}
+
+func TestAVolumeThatTheHomeLacksMustBeUnambiguous(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "", chips(0, ""), ownLab(t, 1, "node: two"), ownLab(t, 1, ""))
+	ann := s.labAgent("ann")
+	ann.On(t, "r1", "true")
+	s.wantRefusal(ann, withLab(""), "volumes.lab.shared_id")
+	chosen := withLab("")
+	chosen.RunnerSelector = []string{"node=two"}
+	s.wantRun(ann, ann.Start(t, "ls /data/lab", chosen), "r2", "")
+}
+
+func TestAMigrationGivesAWaitingCommandNoOtherVolume(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "", ownLab(t, 1, ""), ownLab(t, 1, ""))
+	ann := s.labAgent("ann")
+	s.wantRun(ann, ann.Start(t, "echo 100 >/data/lab/step", withLab("r1")), "r1", "")
+	s.hold("r1", 1)
+	e := ann.Start(t, "ls /data/lab", withLab(""))
+	s.awaitReason(ann, e.Id, "volumes.lab.shared_id")
+	s.CommandAs(s.Ready.Token, "runner", "drain", "r1", "--migrate", "--background")
+	if e = s.awaitState(ann, e.Id, skerryv1.StateFailed); !strings.Contains(e.GetVerdict().GetDetail(), "its volume lab may not be that of r1") {
+		t.Errorf("it ended with %v", e.GetVerdict())
+	}
+}
+
+func TestAnAgentOfAHomeWithoutChipsGetsNoOtherUID(t *testing.T) {
+	t.Parallel()
+	s := sharedSite(t, 0)
+	s.giveLocalUID("r1", "old")
+	old, ann := s.labAgent("old"), s.labAgent("ann")
+	s.wantRun(old, old.Start(t, appendOwn("old", "ann"), withLab("r1")), "r1", "1\n")
+	s.wantRun(ann, ann.Start(t, appendOwn("ann", "old"), withLab("r1")), "r1", "1\ndenied\n")
+	s.wantRun(ann, ann.Start(t, appendOwn("ann", "old"), withLab("")), "r2", "2\ndenied\n")
+	s.wantRefusal(old, withLab(""), "another UID")
+}
