@@ -48,6 +48,9 @@ func (c Config) contentDigests(host hostFacts) map[string]string {
 	for id, digest := range host.workloads {
 		digests[visit.WorkloadPrefix+id] = digest
 	}
+	for setting, value := range host.inherited {
+		digests[visit.InheritedPrefix+setting] = value
+	}
 	return digests
 }
 

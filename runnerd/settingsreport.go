@@ -25,6 +25,8 @@ type hostFacts struct {
 	workloads map[string]string
 	// memory is the total of all sandboxes.
 	memory int64
+	// inherited is the result of inheritedState.
+	inherited map[string]string
 }
 
 // settingsReporter describes the daemon's settings to the leader. The report is reused for a
@@ -53,6 +55,7 @@ func (r *settingsReporter) report(maxAge time.Duration) *skerryv1.SettingsReport
 func (d *Daemon) hostFacts() hostFacts {
 	total, _ := d.exec.Engine.Capacity()
 	facts := hostFacts{backend: d.exec.Launcher.Backend(), networkFallback: d.host.NetworkFallback(), accounts: d.host.Accounts, memory: total.Memory}
+	facts.inherited = inheritedState(facts.backend, ownLimit)
 	if d.device.Workloads != nil {
 		facts.workloads = d.settings.Load().workloadDigests(d.device.Workloads.Catalogue().Workloads())
 	}

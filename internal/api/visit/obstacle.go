@@ -101,6 +101,9 @@ func (c Command) unequalKeys(home *skerryv1.HomeTerms, there map[string]string) 
 	if len(unequal) == 0 {
 		return ""
 	}
+	if obstacle := otherInherited(unequal, home.GetRunner(), home.GetContent(), there); obstacle != "" {
+		return obstacle
+	}
 	keys := strings.Join(unequal[:min(len(unequal), named)], ", ")
 	return fmt.Sprintf("its configuration differs from that of %s; an admin can make these keys equal: %s", home.GetRunner(), keys)
 }
