@@ -64,7 +64,7 @@ func (j *Journal) RenewWorkspace(ctx context.Context, id string, epoch uint64) e
 // DeleteWorkspace forgets a workspace, if there is one.
 func (j *Journal) DeleteWorkspace(ctx context.Context, id string) error {
 	return j.update(ctx, func(tx *sql.Tx) error {
-		if _, err := tx.Exec("DELETE FROM meta WHERE key = ?", homelimits.Key(id)); err != nil {
+		if _, err := tx.Exec("DELETE FROM meta WHERE key IN (?, ?)", homelimits.Key(id), homelimits.UsageKey(id)); err != nil {
 			return err
 		}
 		_, err := tx.Exec("DELETE FROM workspaces WHERE id = ?", id)

@@ -2,6 +2,7 @@ package workspace
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 
@@ -12,6 +13,7 @@ import (
 	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/files/extras"
+	"skerry.internal/runnerd/internal/files/homelimits"
 )
 
 // extrasName is the file beside the tree that has the last result of Extras.
@@ -41,6 +43,10 @@ func (w *Workspace) Extras(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	set.ChangeTimes = w.changeTimesToCarry(ctx)
+	set.LeftAtHome, err = w.usageToCarry()
+	if err != nil {
+		return nil, fmt.Errorf("measure the persistent home: %w", err)
+	}
 	data, err := set.Encode()
 	if err != nil {
 		return nil, err
@@ -90,6 +96,10 @@ func (w *Workspace) restoreArrived(ctx context.Context, from cas.Commit, a Arriv
 	if saved != nil {
 		saved.ClearBits(w.Tree())
 	}
+	// A project quota that was lowered for an earlier visit could refuse the files.
+	if err := w.setLeftAtHome(ctx, homelimits.Usage{}); err != nil {
+		return "", err
+	}
 	if err := w.restoreAll(ctx, from.Tree); err != nil {
 		return "", err
 	}
@@ -115,7 +125,7 @@ func (w *Workspace) restoreArrived(ctx context.Context, from cas.Commit, a Arriv
 	if err := w.keepChangeTimes(from, a.Extras); err != nil {
 		w.manager.log.Warn("change times not saved", "workspace", w.ID, "err", err)
 	}
-	return lacks, nil
+	return lacks, w.setLeftAtHome(ctx, broughtUsage(a.Extras))
 }
 
 func (w *Workspace) applyExtras(from cas.Commit, data []byte) (lacks string) {

@@ -16,6 +16,8 @@ import (
 type visiting struct {
 	changing sync.Mutex
 	limits   atomic.Pointer[skerryv1.WorkspaceLimits]
+	// usage came with the last handover. It counts only while limits is set.
+	usage atomic.Pointer[homelimits.Usage]
 }
 
 func (w *Workspace) limits() limits {
@@ -43,6 +45,11 @@ func (w *Workspace) SetHomeLimits(ctx context.Context, home *skerryv1.WorkspaceL
 
 func (w *Workspace) loadHomeLimits(ctx context.Context) error {
 	home, err := homelimits.Read(ctx, w.manager.journal, w.ID)
+	if err != nil {
+		return err
+	}
 	w.visiting.limits.Store(home)
+	usage, err := homelimits.ReadUsage(ctx, w.manager.journal, w.ID)
+	w.visiting.usage.Store(&usage)
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/files/homelimits"
 	"skerry.internal/sandbox/diskquota"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -49,6 +50,8 @@ type meter struct {
 	limits func() limits
 	// head returns what the workspace's last commit holds.
 	head func() (cas.TreeStats, cas.Digest)
+	// leftAtHome returns what counts toward the quota during a visit, but is not on this runner.
+	leftAtHome func() homelimits.Usage
 
 	tally diskquota.Tally
 	over  atomic.Pointer[Over] // at the last measure
@@ -74,7 +77,19 @@ func (m *meter) reset() error {
 	if !q.Project || m.dir.uid <= 0 {
 		return nil
 	}
-	return diskquota.SetProject(m.dir.path, uint32(m.dir.uid), diskquota.Limits{Bytes: q.Bytes, Entries: q.Entries})
+	return diskquota.SetProject(m.dir.path, uint32(m.dir.uid), q.without(m.leftAtHome()))
+}
+
+// without returns the limits that remain for this runner's files. They stay above 0, which means none.
+func (q Quota) without(used homelimits.Usage) diskquota.Limits {
+	var rest diskquota.Limits
+	if q.Bytes > 0 {
+		rest.Bytes = max(q.Bytes-used.Bytes, 1)
+	}
+	if q.Entries > 0 {
+		rest.Entries = max(q.Entries-used.Entries, 1)
+	}
+	return rest
 }
 
 // setProject puts the workspace's directory under a project quota. The commands
@@ -106,7 +121,9 @@ func (m *meter) watched(scratch bool) *supervisor.Quota {
 	if q.Bytes <= 0 && q.Entries <= 0 {
 		return nil
 	}
-	watched := &supervisor.Quota{Dir: m.dir.Tree(), Bytes: q.Bytes, Entries: q.Entries}
+	left := m.leftAtHome()
+	watched := &supervisor.Quota{Dir: m.dir.Tree(), Bytes: q.Bytes, Entries: q.Entries,
+		UsedBytes: left.Bytes, UsedEntries: left.Entries, ElsewhereBytes: left.Bytes, ElsewhereEntries: left.Entries}
 	if scratch {
 		watched.Dir = m.dir.path
 		return watched
@@ -147,10 +164,13 @@ func (m *meter) measure(dir *os.File) (diskquota.Count, *Over, error) {
 		defer both.Close()
 		dir = both
 	}
-	c, err := m.tally.Count(dir, limits)
+	left := m.leftAtHome()
+	c, err := m.tally.Count(dir, q.without(left))
 	if err != nil {
 		return c, nil, err
 	}
+	c.Bytes += left.Bytes
+	c.Entries += left.Entries
 	var over *Over
 	if o, passed := limits.Passed(c); passed {
 		over = &Over{o.Limit, o.Have, o.Most}
@@ -250,7 +270,7 @@ func (m *meter) grow(field string, now, next cas.TreeStats) error {
 		return nil
 	}
 	remedy := "remove files first, or ask the operator for a larger quota"
-	if m.dir.hasHome() {
+	if m.dir.hasHome() || m.leftAtHome() != (homelimits.Usage{}) {
 		remedy += "; the persistent home counts too"
 	}
 	unit := strings.TrimPrefix(o.Limit, "workspace_") // bytes or entries
@@ -261,12 +281,14 @@ func (m *meter) grow(field string, now, next cas.TreeStats) error {
 // lacks: the persistent home, and the files of commands that would be stopped for it.
 func (m *meter) checkRoom(growth, staged int64, busy bool) error {
 	most, home := m.limits().Quota.Bytes, m.dir.hasHome()
-	if most <= 0 || growth <= 0 || !busy && !home {
+	left := m.leftAtHome().Bytes
+	headHasAll := !busy && !home && left == 0
+	if most <= 0 || growth <= 0 || headHasAll {
 		return nil
 	}
-	counted, uncounted := m.dir.Tree(), growth
+	counted, uncounted := m.dir.Tree(), growth+left
 	if home { // as in measure; this includes the staged file
-		counted, uncounted = m.dir.path, growth-staged
+		counted, uncounted = m.dir.path, uncounted-staged
 	}
 	dir, err := os.Open(counted)
 	if err != nil {

@@ -64,7 +64,7 @@ func newWorkspace(m *Manager, r journal.Workspace, name string, uid int) *Worksp
 	w := &Workspace{ID: r.ID, Agent: r.Agent, UID: uid, GID: uid, manager: m, lane: lane{most: m.cfg.MaxQueue},
 		repair: make(chan (<-chan struct{})), tried: make(chan struct{}), epoch: r.Epoch, state: r.State, detail: r.Detail}
 	w.dir = directory{path: filepath.Join(m.dir, name), uid: uid, owner: w.Owner, log: m.log.With("workspace", r.ID)}
-	w.meter = &meter{dir: w.dir, store: m.store, limits: w.limits, head: w.usage}
+	w.meter = &meter{dir: w.dir, store: m.store, limits: w.limits, head: w.usage, leftAtHome: w.leftAtHome}
 	w.writer = &writer{dir: w.dir, meter: w.meter, store: m.store, floor: m.cfg.Floor,
 		busy:  func() bool { return len(w.Running.IDs()) > 0 },
 		spare: func(staged int64) bool { return m.hasFree(min(m.cfg.KeepFree, staged)) }}

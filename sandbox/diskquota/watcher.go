@@ -51,6 +51,8 @@ type Watcher struct {
 	top    *os.File
 	limits Limits
 	holder int // whose files without a name count, with its descendants'; 0: nobody's
+	// elsewhere counts toward the limits, but is not in the tree.
+	elsewhere Count
 
 	count Count // of the last walk
 	seen  usage // of the file system at the last look
@@ -81,6 +83,9 @@ func NewWatcher(top *os.File, limits Limits, start Count) (*Watcher, error) {
 // HeldBy makes what the process and its descendants hold open of files without a
 // name count, too.
 func (w *Watcher) HeldBy(pid int) { w.holder = pid }
+
+// CountAlso adds c to the result of each walk. The start that NewWatcher got must include it.
+func (w *Watcher) CountAlso(c Count) { w.elsewhere = c }
 
 func statfs(top *os.File) (usage, error) {
 	var st unix.Statfs_t
@@ -139,6 +144,8 @@ func (w *Watcher) Walk() (over Over, passed bool, err error) {
 
 func (w *Watcher) once() (Count, error) {
 	c, err := Walk(w.top, w.limits)
+	c.Bytes += w.elsewhere.Bytes
+	c.Entries += w.elsewhere.Entries
 	if _, over := w.limits.Passed(c); err != nil || over || w.holder == 0 || w.limits.Bytes <= 0 {
 		return c, err
 	}

@@ -9,6 +9,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"skerry.internal/runnerd/internal/files/homelimits"
 )
 
 const (
@@ -33,6 +35,8 @@ type Set struct {
 	Root  entry  `json:"root"`
 	// ChangeTimes cannot be restored, so Read and Apply leave them to the caller.
 	ChangeTimes []ChangeTime `json:"changeTimes,omitempty"`
+	// LeftAtHome is what stays on the home runner during a visit. Read and Apply leave it to the caller.
+	LeftAtHome homelimits.Usage `json:"leftAtHome,omitzero"`
 }
 
 // ChangeTime is a time from which a file has had the content that it has in the commit.

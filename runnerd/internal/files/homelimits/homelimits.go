@@ -1,4 +1,5 @@
-// Package homelimits records the limits that a visiting workspace has brought from its home runner.
+// Package homelimits records the limits that a visiting workspace has brought from its home runner,
+// and how much of them it uses there.
 //
 // The record is in the journal, so that a garbage collection finds it before the daemon has opened the workspace.
 package homelimits

@@ -43,7 +43,11 @@ func openQuota(p *process, q *wire.Quota) (*quotaWatch, error) {
 	}
 	w.watcher, err = diskquota.NewWatcher(top, diskquota.Limits{Bytes: q.Bytes, Entries: q.Entries},
 		diskquota.Count{Bytes: q.UsedBytes, Entries: q.UsedEntries})
-	return w, err
+	if err != nil {
+		return w, err
+	}
+	w.watcher.CountAlso(diskquota.Count{Bytes: q.ElsewhereBytes, Entries: q.ElsewhereEntries})
+	return w, nil
 }
 
 // look is called when the time has come; a walk that is due goes on beside the

@@ -253,6 +253,9 @@ type Quota struct {
 	// UsedBytes and UsedEntries are what is in it at the start.
 	UsedBytes   int64 `json:"usedBytes,omitempty"`
 	UsedEntries int64 `json:"usedEntries,omitempty"`
+	// ElsewhereBytes and ElsewhereEntries count toward the limits, but are not in Dir. The used amounts include them.
+	ElsewhereBytes   int64 `json:"elsewhereBytes,omitempty"`
+	ElsewhereEntries int64 `json:"elsewhereEntries,omitempty"`
 }
 
 // Forward makes init listen on a port of the sandbox's loopback and join each
