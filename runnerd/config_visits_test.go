@@ -137,6 +137,9 @@ func TestAPolicyIsComparedByContent(t *testing.T) {
 	if digest("r2", "two", "a.example", "b.example") == home {
 		t.Error("a secret's value makes no difference")
 	}
+	if digest("r2", " one\n\n", "a.example", "b.example") == home {
+		t.Error("the spaces that a command receives make no difference")
+	}
 	if digest("r1", "") == digest("r2", "") {
 		t.Error("two secrets that cannot be read count as equal")
 	}

@@ -118,18 +118,26 @@ func (c Config) policyDigest(p NetworkPolicy) string {
 	p.Headers = append([]AddedHeader(nil), p.Headers...)
 	for i := range p.Headers {
 		h := &p.Headers[i]
-		h.ValueFile = c.fileDigest(h.ValueFile)
-		h.CAFile = c.fileDigest(h.CAFile)
+		h.ValueFile = c.fileDigest(h.ValueFile, bytes.TrimSpace)
+		h.CAFile = c.fileDigest(h.CAFile, bytes.TrimSpace)
 	}
 	p.Secrets = append([]GivenSecret(nil), p.Secrets...)
-	for i := range p.Secrets {
-		p.Secrets[i].ValueFile = c.fileDigest(p.Secrets[i].ValueFile)
+	for i, s := range p.Secrets {
+		p.Secrets[i].ValueFile = c.fileDigest(s.ValueFile, s.received)
 	}
 	return digestOf(p)
 }
 
-// fileDigest gives a file that it cannot read a digest that no other runner has.
-func (c Config) fileDigest(path string) string {
+// received returns the bytes that a command gets. A variable lacks the file's last line ending.
+func (s GivenSecret) received(data []byte) []byte {
+	if s.Env == "" {
+		return data
+	}
+	return bytes.TrimSuffix(bytes.TrimSuffix(data, []byte("\n")), []byte("\r"))
+}
+
+// fileDigest covers the part of a file that is used. It gives a file that it cannot read a digest that no other runner has.
+func (c Config) fileDigest(path string, used func([]byte) []byte) string {
 	if path == "" {
 		return ""
 	}
@@ -137,7 +145,7 @@ func (c Config) fileDigest(path string) string {
 	if err != nil {
 		return "unreadable on " + c.Name
 	}
-	return digestOf(bytes.TrimSpace(data))
+	return digestOf(used(data))
 }
 
 // workloadDigests compares an asset by its pinned digest, or else by its path.

@@ -23,6 +23,9 @@ const (
 // OwnersKey stands for the host users that a runner gives to agents without a project's user.
 const OwnersKey = "agent_uids"
 
+// SecretPathsKey decides which files of a workspace the API serves. A report has it only if it is true.
+const SecretPathsKey = "allow_secret_paths"
+
 // Command is what a command asks for. It gets the home's settings for each zero amount.
 type Command struct {
 	Project string
@@ -133,7 +136,7 @@ func OtherOwner(project, home string) string {
 		home, cmp.Or(project, "NAME"))
 }
 
-// passedMaximum keeps a visitor within the limits that the runner's own commands have.
+// passedMaximum keeps a visitor within the runner's CommandMaximums.
 func (c Command) passedMaximum(s *skerryv1.CommandSettings, most *skerryv1.CommandMaximums) string {
 	timeout := cmp.Or(c.Timeout, s.GetDefaultTimeout().AsDuration())
 	grace := cmp.Or(c.Grace, s.GetGrace().AsDuration())

@@ -34,6 +34,10 @@ func (g *Group) AssignUID(ctx context.Context, req *skerryv1.AssignUIDRequest) (
 	}
 	switch code := connect.CodeOf(err); {
 	case err == nil:
+		if res.GetUid() == 0 && req.GetAgent() != "" {
+			g.membership.runner.Log.Warn("the cluster has no UID for an agent, which may now share one with an agent of another runner", "agent", req.GetAgent(),
+				"remedy", "double agent_uids.count on every runner")
+		}
 		return res, nil
 	case code == connect.CodeUnimplemented:
 		return nil, journal.ErrNoClusterUIDs

@@ -3,12 +3,15 @@ package routing
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/statestore"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -81,5 +84,20 @@ func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect
 	if err != nil {
 		return nil, err
 	}
+	if err := s.Router.environments().checkKept(state.HomeOf(to.Workspace)); err != nil {
+		return nil, err
+	}
 	return begun(ctx, s.Router, to, req.Msg.GetIdempotencyKey(), req.Msg, to.Link.Environments.CreateEnvironment)
+}
+
+// checkKept returns an error if a permanent runner is known to keep no environments. One that is created during a visit could not return to it.
+func (c environmentRouter) checkKept(runner string) error {
+	l := c.Router.Links.Get(runner)
+	if l == nil || c.Router.Store.Read().PoolRunner(runner) {
+		return nil
+	}
+	if serves := l.Inventory().Serves; len(serves) == 0 || slices.Contains(serves, skerryv1.PermissionEnvironments) {
+		return nil
+	}
+	return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner, or ask the runner's admin (environments.enabled)", "runner %q keeps no environments", runner)
 }

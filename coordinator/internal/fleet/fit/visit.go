@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"skerry.internal/internal/api/visit"
+	"skerry.internal/internal/format/units"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -45,6 +46,20 @@ var (
 	sameSettings = Check{Unlike,
 		func(h *Host, w *Work) bool { return otherSettings(h, w) != "" },
 		otherSettings}
+	enoughMemory = Check{Unlike,
+		lessMemory,
+		func(h *Host, _ *Work) string {
+			return fmt.Sprintf("the command's memory limit is more than the %s that it has; request memory, or an admin can raise its resources.memory",
+				units.FormatSize(h.Capacity.GetMemory()))
+		}}
+	hidesSecretPaths = Check{Unlike,
+		func(h *Host, w *Work) bool {
+			allows := func(h *Host) bool { return h.Scheduling.GetSettings().GetContent()[visit.SecretPathsKey] != "" }
+			return allows(h) && w.Home.Scheduling.GetSettings() != nil && !allows(w.Home)
+		},
+		func(_ *Host, w *Work) string {
+			return "it would serve files that " + w.Home.Name + " hides; an admin can make this key equal: " + visit.SecretPathsKey
+		}}
 	sameVolumes = Check{Volume,
 		func(h *Host, w *Work) bool { return otherVolumes(h, w) != "" },
 		func(h *Host, w *Work) string { return otherVolumes(h, w) + chooseByLabel }}
@@ -100,6 +115,12 @@ func lacksPolicy(h *Host, w *Work) bool {
 
 func otherSettings(h *Host, w *Work) string {
 	return w.Command.Obstacle(w.Terms, h.Scheduling.GetSettings())
+}
+
+// lessMemory reports whether a command could use more memory at home, within its default limit, than a runner has.
+func lessMemory(h *Host, w *Work) bool {
+	limit, has := uint64(w.Terms.GetSettings().GetMemory()), h.Capacity.GetMemory()
+	return w.Command.Memory == 0 && has > 0 && has < min(limit, w.Home.Capacity.GetMemory())
 }
 
 // otherVolumes accepts any volumes for a command whose selector asks for another runner than its home.

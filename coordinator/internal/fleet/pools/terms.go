@@ -67,12 +67,14 @@ func joinsElsewhere(h *skerryv1.Held, work *fit.Work) bool {
 // likeness returns the checks that compare another runner with a command's home.
 func likeness(h *skerryv1.Held, work *fit.Work) fit.List {
 	switch {
-	case !homeMayRun(work), joinsElsewhere(h, work):
+	case joinsElsewhere(h, work):
 		return fit.InsteadOfHome
-	case work.Terms == nil:
+	case work.Terms != nil: // it keeps them even if the home has since lost a chip or a policy
+		return fit.LikeHome
+	case h.GetSettings() == nil && homeMayRun(work):
 		return fit.LikeOldHome
 	}
-	return fit.LikeHome
+	return fit.InsteadOfHome
 }
 
 // terms returns what the workspace's runner needs to treat a command as its home would. They are nil for a pool's command.
@@ -81,7 +83,7 @@ func (f *finder) terms(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv
 		return nil
 	}
 	work := f.workOf(caller, ws, h)
-	travel := work.Terms != nil && homeMayRun(work)
+	travel := work.Terms != nil
 	if travel && joinsElsewhere(h, work) {
 		travel = fit.LikeHome.Fits(f.describe(ws, ws.GetRunner()), work)
 	}

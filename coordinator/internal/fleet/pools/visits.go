@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/internal/fleet/scheduler"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -23,6 +24,8 @@ import (
 
 // visitWait is how long a call waits for a workspace's held commands or for its return. A runner waits as long for a writer.
 const visitWait = 10 * time.Second
+
+const scanWait, scanPoll = 5 * time.Second, 20 * time.Millisecond
 
 // Visits serves the calls on workspaces of permanent runners. It implements routing.Visits.
 type Visits struct {
@@ -73,6 +76,7 @@ func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerr
 		return routing.Admission{}, v.checkSelector(ws, need)
 	}
 	v.addWorkload(home, need)
+	v.awaitScan(ctx, home, need)
 	v.finder.addSettings(auth.Caller(ctx), ws, need)
 	c := v.finder.survey(auth.Caller(ctx), ws, need, nil, nil)
 	if c.none() {
@@ -99,6 +103,18 @@ func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerr
 		return held, nil
 	}
 	return routing.Admission{Unused: func() { v.scheduler.Withdraw(id) }}, nil
+}
+
+// awaitScan waits a limited time until a home that has just started knows its chips. They decide whose settings a command gets.
+func (v *Visits) awaitScan(ctx context.Context, home string, need *skerryv1.Held) {
+	ctx, cancel := context.WithTimeout(ctx, scanWait)
+	defer cancel()
+	for need.GetNpus() > 0 && v.links.Count() > 1 && ctx.Err() == nil {
+		if l := v.links.Get(home); l == nil || !l.Inventory().Scheduling.GetScanning() {
+			return
+		}
+		pause.For(ctx, scanPoll)
+	}
 }
 
 // checkSelector refuses a command whose selector excludes a runner that cannot hold commands.

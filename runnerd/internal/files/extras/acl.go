@@ -35,17 +35,32 @@ func (o Owner) idFor(tag uint16) uint32 {
 	return math.MaxUint32
 }
 
-// parseACL returns nil for an ACL that names another user or group. A sandbox maps only the
-// owner's ids, so that ACL was inherited from the host's directories, and belongs to the host.
+// aclName is the user or the group of a rule.
+type aclName struct {
+	tag uint16
+	id  uint32
+}
+
+// othersIn returns the users and groups that an ACL names besides the owner's.
+func othersIn(value []byte, owner Owner) (others []aclName) {
+	for at := aclHeaderSize; at+aclRuleSize <= len(value); at += aclRuleSize {
+		name := aclName{binary.LittleEndian.Uint16(value[at:]), binary.LittleEndian.Uint32(value[at+4:])}
+		named := name.tag == tagNamedUser || name.tag == tagNamedGroup
+		if named && name.id != owner.idFor(name.tag) {
+			others = append(others, name)
+		}
+	}
+	return others
+}
+
+// parseACL returns nil for an ACL that names another user or group, whose ids mean nothing on another runner.
 func parseACL(value []byte, owner Owner) acl {
+	if len(othersIn(value, owner)) > 0 {
+		return nil
+	}
 	var rules acl
 	for at := aclHeaderSize; at+aclRuleSize <= len(value); at += aclRuleSize {
-		rule := aclRule{Tag: binary.LittleEndian.Uint16(value[at:]), Perm: binary.LittleEndian.Uint16(value[at+2:])}
-		named := rule.Tag == tagNamedUser || rule.Tag == tagNamedGroup
-		if named && binary.LittleEndian.Uint32(value[at+4:]) != owner.idFor(rule.Tag) {
-			return nil
-		}
-		rules = append(rules, rule)
+		rules = append(rules, aclRule{Tag: binary.LittleEndian.Uint16(value[at:]), Perm: binary.LittleEndian.Uint16(value[at+2:])})
 	}
 	return rules
 }

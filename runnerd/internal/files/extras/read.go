@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -32,6 +33,9 @@ type Source struct {
 // Read collects a directory's extras. It fails only if ctx ends, and notes any other failure in Lacks.
 func Read(ctx context.Context, from Source) (*Set, error) {
 	r := reader{from: from, set: &Set{Version: version, Commit: from.Commit}, buffer: make([]byte, maxAttribute)}
+	if size, err := unix.Getxattr(filepath.Dir(from.Dir), defaultACL, r.buffer); err == nil { // most hosts have none
+		r.ofHost = othersIn(r.buffer[:size], from.Owner)
+	}
 	r.set.Root = r.visit(ctx, unix.AT_FDCWD, from.Dir, nil)
 	return r.set, ctx.Err()
 }
@@ -42,6 +46,8 @@ type reader struct {
 	buffer []byte
 	// device is the root's. Like a snapshot, Read stays on that file system.
 	device uint64
+	// ofHost are the names that the directory inherits from the host. ACLs with them belong to the host, and stay there.
+	ofHost []aclName
 	// used counts toward maxBytes.
 	used int
 }
@@ -52,10 +58,16 @@ func (r *reader) visit(ctx context.Context, dir int, name string, path []string)
 	if err == nil {
 		err = errors.Join(r.read(ctx, n, &e, path), n.close())
 	}
-	if err != nil && r.set.Lacks == "" {
-		r.set.Lacks = describe(path, err)
+	if err != nil {
+		r.lack(path, err)
 	}
 	return e
+}
+
+func (r *reader) lack(path []string, what error) {
+	if r.set.Lacks == "" {
+		r.set.Lacks = describe(path, what)
+	}
 }
 
 func (r *reader) read(ctx context.Context, n *inode, e *entry, path []string) error {
@@ -66,25 +78,25 @@ func (r *reader) read(ctx context.Context, n *inode, e *entry, path []string) er
 	case unix.S_IFLNK:
 		return nil
 	case unix.S_IFREG:
-		return r.readMetadata(n, e)
+		return r.readMetadata(n, e, path)
 	case unix.S_IFDIR:
 		if n.stat.Dev != r.device || len(path) > maxDepth {
 			return nil // the snapshot reports it as omitted
 		}
-		if err := r.readMetadata(n, e); err != nil || r.from.Plain {
+		if err := r.readMetadata(n, e, path); err != nil || r.from.Plain {
 			return err
 		}
 		return r.readChildren(ctx, n, e, path)
 	}
-	return r.readSpecial(n, e)
+	return r.readSpecial(n, e, path)
 }
 
-func (r *reader) readSpecial(n *inode, e *entry) error {
+func (r *reader) readSpecial(n *inode, e *entry, path []string) error {
 	if n.kind() == unix.S_IFBLK || n.stat.Rdev != 0 {
 		return errors.New("a device")
 	}
 	e.Special = &special{Mode: n.stat.Mode &^ extraBits, Sec: n.stat.Mtim.Sec, Nsec: n.stat.Mtim.Nsec}
-	if err := r.readMetadata(n, e); err != nil {
+	if err := r.readMetadata(n, e, path); err != nil {
 		return err
 	}
 	if n.kind() == unix.S_IFIFO && n.stat.Nlink > 1 {
@@ -119,7 +131,7 @@ func (r *reader) readChildren(ctx context.Context, n *inode, e *entry, path []st
 	return nil
 }
 
-func (r *reader) readMetadata(n *inode, e *entry) error {
+func (r *reader) readMetadata(n *inode, e *entry, path []string) error {
 	e.Bits = n.stat.Mode & extraBits
 	size, err := unix.Listxattr(n.path(), r.buffer)
 	if errors.Is(err, unix.ENOTSUP) {
@@ -139,6 +151,10 @@ func (r *reader) readMetadata(n *inode, e *entry) error {
 			return err
 		}
 		*list = parseACL(r.buffer[:size], r.from.Owner)
+		isAgents := func(other aclName) bool { return !slices.Contains(r.ofHost, other) }
+		if slices.ContainsFunc(othersIn(r.buffer[:size], r.from.Owner), isAgents) {
+			r.lack(path, errors.New("its ACL, which names another user or group"))
+		}
 	}
 	return r.readAttributes(n, e, slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, userPrefix) }))
 }
