@@ -273,11 +273,7 @@ func (t *timing) outdateOutputs(renewals changedEntries, earlier map[int64]time.
 	maps.Copy(newer, t.builtBeforeRenewal(except(outputs, newer), ofSources))
 	maps.Copy(newer, t.withoutSideFiles(except(outputs, newer)))
 	maps.Copy(newer, t.withoutOwnEdits(except(outputs, newer), own))
-	if len(newer) == 0 {
-		return
-	}
-	handEdits := t.editedByHand(outputs, t.sourceTimes())
-	var overwritten, current []*step
+	var backdated, current []*step
 	for len(newer) > 0 {
 		originals, newTimes := newChangedEntries(), map[int64]time.Time{}
 		for file, prerequisite := range newer {
@@ -292,18 +288,17 @@ func (t *timing) outdateOutputs(renewals changedEntries, earlier map[int64]time.
 			if s.time.Before(original) {
 				originals.add(file, original)
 			}
-			_, isHandEdit := handEdits[file]
-			isEqual := s.to != nil && s.from.version().same(s.to.version())
 			switch {
-			case isHandEdit && s.time.Before(original):
-				overwritten = append(overwritten, s)
-			case !isEqual && !s.time.Before(prerequisite) && t.survey().unseenOutputs:
+			case s.to != nil && !t.rewritten[s.path] && s.from.version().same(s.to.version()): // it has kept the destination's time
+			case s.time.Before(original):
+				backdated = append(backdated, &step{path: s.path})
+			case !s.time.Before(prerequisite) && t.survey().unseenOutputs:
 				current = append(current, s)
 			}
 		}
 		newer = t.outdatedAtSource(outputs, originals, newTimes)
 	}
-	t.warn("make will rebuild these copied outputs over your hand edits, because the destination has changed what they need; save the edits first", overwritten)
+	t.warn("these copied outputs arrive outdated, so save any hand edit before make rebuilds them; if a recipe can leave its file unchanged, run make -B", backdated)
 	t.warn("make may miss the destination's own changes, because these copied outputs are newer; run make -B there to be sure", current)
 }
 
