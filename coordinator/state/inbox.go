@@ -20,6 +20,9 @@ const (
 	EntryTimer          = "timer"
 	EntryTransferEnd    = "transfer_end"
 
+	// EntryExecutionsLost is for queued commands whose ids are unknown.
+	EntryExecutionsLost = "executions_lost"
+
 	EntryWorkspaceLost     = "workspace_lost"
 	EntryWorkspaceRestored = "workspace_restored"
 )

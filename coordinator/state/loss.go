@@ -59,7 +59,7 @@ func (p processor) recordStore(cmd *raftlogv1.Command, op *raftlogv1.RecordStore
 		switch w := proto.CloneOf(p.Workspace(f.GetWorkspace())); {
 		case w == nil:
 		case f.GetKind() == skerryv1.CopyBranch:
-			p.recordBranch(op.GetRunner(), f)
+			p.recordBranch(cmd, op.GetRunner(), f)
 		case f.GetKind() == skerryv1.CopyReplica:
 			p.recordReplica(cmd, w, op.GetRunner(), f)
 		case w.GetRunner() == op.GetRunner():
@@ -95,10 +95,13 @@ func (p processor) recordReplica(cmd *raftlogv1.Command, w *raftlogv1.Workspace,
 	p.putOrRecover(cmd, w, f.GetBranchId())
 }
 
-func (p processor) recordBranch(runner string, f *raftlogv1.Finding) {
+func (p processor) recordBranch(cmd *raftlogv1.Command, runner string, f *raftlogv1.Finding) {
 	b := proto.CloneOf(p.branchAt(f.GetWorkspace(), runner, f.GetEpoch()))
 	if b == nil {
 		return
+	}
+	if !f.GetIntact() && b.GetState() != skerryv1.BranchLost {
+		p.notifyHomeLoss(cmd, b)
 	}
 	b.State = skerryv1.BranchLost
 	if f.GetIntact() {
@@ -108,16 +111,37 @@ func (p processor) recordBranch(runner string, f *raftlogv1.Finding) {
 }
 
 // putOrRecover stores w. If its runner lost it and a complete copy exists, it also
-// starts a restore on the same runner.
+// starts a restore on the same runner. A visiting workspace returns to its home instead.
 func (p processor) putOrRecover(cmd *raftlogv1.Command, w *raftlogv1.Workspace, branchID string) (recovering bool) {
 	op := &raftlogv1.ReassignWorkspace{Workspace: w.GetId(), Epoch: w.GetEpoch(), To: w.GetRunner(), BranchId: branchID}
+	if p.lostOnVisit(w) {
+		op.To = w.GetVisitHome()
+		// What the home lacks becomes a branch. If the home has nothing, an admin decides.
+		op.AcceptLoss = w.GetReplica() != nil
+	}
 	p.put(tableWorkspaces, w)
 	return w.GetLoss() != nil && p.reassignWorkspace(cmd, op).GetFailure() == nil
+}
+
+// lostOnVisit reports whether the runner that w visits is in the cluster, but no longer has it.
+func (r Reader) lostOnVisit(w *raftlogv1.Workspace) bool {
+	return w.GetLoss() != nil && w.GetVisitHome() != "" && r.ActiveVersion() >= visitLossVersion
 }
 
 func (p processor) notifyLoss(cmd *raftlogv1.Command, w *raftlogv1.Workspace) {
 	cause, remedy := DescribeLoss(w)
 	p.deliver(w.GetAgent(), &raftlogv1.InboxEntry{Time: cmd.GetTime(), Kind: EntryWorkspaceLost, Id: w.GetId(), Text: cause + "; " + remedy})
+}
+
+// notifyHomeLoss reports that a branch is lost, if the home of a visiting workspace had it. That runner also had the workspace's queue.
+func (p processor) notifyHomeLoss(cmd *raftlogv1.Command, b *raftlogv1.Branch) {
+	w := p.Workspace(b.GetWorkspace())
+	if w.GetVisitHome() != b.GetRunner() || p.ActiveVersion() < visitLossVersion {
+		return
+	}
+	text := fmt.Sprintf("Runner %s returned without its data, so any commands of workspace %s that were still queued are lost. "+
+		"The workspace is visiting runner %s, where running commands continue. List your executions, and submit the missing ones again.", b.GetRunner(), w.GetId(), w.GetRunner())
+	p.deliver(w.GetAgent(), &raftlogv1.InboxEntry{Time: cmd.GetTime(), Kind: EntryExecutionsLost, Id: w.GetId(), Text: text})
 }
 
 // forgetReplicas marks the replicas on a removed runner as missing.

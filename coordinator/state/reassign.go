@@ -63,18 +63,24 @@ func (p processor) reassignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.Reass
 	return workspaceAnswer(w)
 }
 
-// leaveBranch records what the current runner has of w, unless it lost all of it.
+// leaveBranch records what the current runner has of w. If that runner lost all of it, only a visit
+// leaves a branch, which becomes readable if the runner's disk returns.
 func (p processor) leaveBranch(cmd *raftlogv1.Command, w *raftlogv1.Workspace, id string) {
 	p.changes.mark(tableBranches) // wakes the task that restores workspaces
 	head := w.GetHead()
 	has := &raftlogv1.Replica{Epoch: w.GetEpoch(), Seq: head.GetSeq(), Digest: head.GetDigest(), Commit: head.GetCommit()}
-	if w.GetLoss() != nil {
-		if has = w.GetLoss().GetFound(); has == nil || p.branchAt(w.GetId(), w.GetRunner(), has.GetEpoch()) != nil {
-			return
-		}
+	state := skerryv1.BranchAway
+	switch found := w.GetLoss().GetFound(); {
+	case w.GetLoss() == nil:
+	case found != nil && p.branchAt(w.GetId(), w.GetRunner(), found.GetEpoch()) == nil:
+		has = found
+	case p.lostOnVisit(w):
+		state = skerryv1.BranchLost
+	default:
+		return
 	}
 	p.put(tableBranches, &raftlogv1.Branch{Id: id, Workspace: w.GetId(), Agent: w.GetAgent(), Runner: w.GetRunner(), Epoch: has.GetEpoch(),
-		Fence: has.GetEpoch() + 1, Seq: has.GetSeq(), Digest: has.GetDigest(), Commit: has.GetCommit(), State: skerryv1.BranchAway, Created: cmd.GetTime(),
+		Fence: has.GetEpoch() + 1, Seq: has.GetSeq(), Digest: has.GetDigest(), Commit: has.GetCommit(), State: state, Created: cmd.GetTime(),
 		Bytes: head.GetBytes()})
 }
 
@@ -195,7 +201,27 @@ func (p processor) notifyRestore(cmd *raftlogv1.Command, w *raftlogv1.Workspace,
 	if from.GetSeq() == 0 {
 		text = fmt.Sprintf("workspace %s starts empty on runner %q", w.GetId(), w.GetRunner())
 	}
+	if p.ActiveVersion() >= visitLossVersion {
+		text += p.describeLostResults(w)
+	}
 	p.deliver(w.GetAgent(), &raftlogv1.InboxEntry{Time: cmd.GetTime(), Kind: EntryWorkspaceRestored, Id: w.GetId(), Text: text})
+}
+
+// describeLostResults continues the notice of a restore, if the previous runner was removed or has lost its data.
+func (p processor) describeLostResults(w *raftlogv1.Workspace) string {
+	for _, b := range p.BranchesOfWorkspace(w.GetId()) {
+		if b.GetFence() != w.GetEpoch() {
+			continue
+		}
+		lost := fmt.Sprintf(". Any later changes on runner %q are lost, even the results of commands that completed", b.GetRunner())
+		if p.Runner(b.GetRunner()) == nil {
+			return lost
+		}
+		if b.GetState() == skerryv1.BranchLost {
+			return lost + ". If that runner starts with its previous data_dir, they become readable in branch " + b.GetId()
+		}
+	}
+	return ""
 }
 
 func (p processor) removeWorkspace(_ *raftlogv1.Command, op *raftlogv1.RemoveWorkspace) *raftlogv1.Answer {

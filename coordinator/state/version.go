@@ -64,6 +64,8 @@ const (
 	settleVersion = 13
 	// uidVersion gives each agent one host UID on all runners.
 	uidVersion = 13
+	// visitLossVersion returns a workspace to its home if the visited runner loses it, and reports what a restore has lost.
+	visitLossVersion = 13
 )
 
 // CommandVersion is the version of the cluster from which on a command may be

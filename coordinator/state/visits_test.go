@@ -62,10 +62,26 @@ func visitStep(r Reader, step string) *raftlogv1.Command {
 	case "arrive", "arrive-from-replica":
 		head := &raftlogv1.Head{WorkspaceId: w.GetId(), Epoch: w.GetEpoch(), Seq: w.GetEpoch(), Digest: "d", Commit: fmt.Sprint("c", w.GetEpoch()), State: skerryv1.WorkspaceReady}
 		return &raftlogv1.Command{Op: &raftlogv1.Command_EndRestore{EndRestore: &raftlogv1.EndRestore{Workspace: w.GetId(), Epoch: w.GetEpoch(), Head: head, HandedOver: verb != "arrive-from-replica"}}}
+	case "wipe", "find":
+		return storeCheck(r, runner, verb == "find")
 	case "remove", "force-remove":
 		return &raftlogv1.Command{Op: &raftlogv1.Command_RemoveRunner{RemoveRunner: &raftlogv1.RemoveRunner{Name: runner, Force: verb != "remove"}}}
 	}
 	return assign("other", "ann", runner)
+}
+
+// storeCheck reports that a runner has all of its copies of "ws", or none.
+func storeCheck(r Reader, runner string, intact bool) *raftlogv1.Command {
+	w, op := r.Workspace("ws"), &raftlogv1.RecordStore{Runner: runner}
+	add := func(kind string, epoch uint64) {
+		op.Findings = append(op.Findings, &raftlogv1.Finding{Kind: kind, Workspace: "ws", Epoch: epoch, Intact: intact, BranchId: fmt.Sprint("ws", epoch)})
+	}
+	add(skerryv1.CopyReplica, w.GetEpoch())
+	for _, b := range r.BranchesOfRunner(runner) {
+		add(skerryv1.CopyBranch, b.GetEpoch())
+	}
+	add(skerryv1.CopyWorkspace, w.GetEpoch())
+	return &raftlogv1.Command{Op: &raftlogv1.Command_RecordStore{RecordStore: op}}
 }
 
 // visitSummary has the workspace's runner and home, its agent's default runner, and its branches. A star marks a copy.
@@ -101,6 +117,10 @@ func TestVisits(t *testing.T) {
 		"its home is removed":             {onB + "force-remove a", "", "on b, home b, default b; a1"},
 		"its host is removed":             {onB + "force-remove b, visit c", problem.InvalidArgument, "on b, home a, default a; a1*"},
 		"it is recovered at home":         {onB + "force-remove b, move a, arrive-from-replica", "", "on a, home a, default a; a1* b2"},
+		"its host is wiped":               {onB + "wipe b", "", "on a, home a, default a; a1* b2"},
+		"both runners are wiped":          {onB + "wipe a, wipe b", "", "on b, home a, default a; a1*"},
+		"its home's disk returns first":   {onB + "wipe a, wipe b, find a", "", "on a, home a, default a; a1* b2"},
+		"its host's disk returns first":   {onB + "wipe a, wipe b, find b", "", "on b, home a, default a; a1*"},
 		"its home's name selects it":      {onB + "assign a", "", "on b, home a, default a; a1*"},
 		"its host's name does not":        {onB + "assign b", problem.WorkspaceBusy, "on b, home a, default a; a1*"},
 		"its host has another workspace":  {"assign b, visit b", problem.AlreadyExists, "on a, home a, default a;"},
@@ -133,5 +153,19 @@ func TestAVisitorsHomeIsItsReplica(t *testing.T) {
 	w := l.apply(visit).GetWorkspace()
 	if w.GetReplica().GetRunner() != "a" || w.GetReplica().GetSeq() != 1 || ReplicationPolicy(w) != skerryv1.ReplicateOnCommit {
 		t.Errorf("got %v", w)
+	}
+}
+
+func TestAnOlderLogRestoresAVisitorWhereItWasLost(t *testing.T) {
+	l := newLog(t)
+	l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RaiseVersion{RaiseVersion: &raftlogv1.RaiseVersion{Version: visitLossVersion - 1}}})
+	for _, cmd := range []*raftlogv1.Command{register("a"), register("b"), create("tk", "agent", "ann", ""), assign("ws", "ann", "a")} {
+		l.apply(cmd)
+	}
+	l.apply(visitStep(l.s.Read(), "visit b"))
+	l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_EndRestore{EndRestore: &raftlogv1.EndRestore{Workspace: "ws", Epoch: 2, HandedOver: true}}})
+	l.apply(visitStep(l.s.Read(), "wipe b"))
+	if got, want := visitSummary(l.s.Read()), "on b, home b, default b; a1"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -107,7 +107,7 @@ func (s *Completions) commitEnds(ctx context.Context, stop func(), l *links.Link
 		}
 		op := &raftlogv1.RecordEnds{Runner: l.Name, Log: input.Clip(first.msg.GetLog(), 64)}
 		for _, next := range batch {
-			s.addEnds(op, l, next.msg)
+			s.addEnds(ctx, op, l, next.msg)
 		}
 		if len(op.GetEnds()) == 0 {
 			continue
@@ -129,8 +129,8 @@ func (s *Completions) commitEnds(ctx context.Context, stop func(), l *links.Link
 }
 
 // reports says whether a runner's report of an execution's end counts. That is the task of the runner whose
-// number the id carries. A visited runner stands in for a home that was removed or is not connected.
-func (s *Completions) reports(l *links.Link, id ids.ID) bool {
+// number the id carries. A visited runner stands in for a home that was removed, is not connected, or has lost the record.
+func (s *Completions) reports(ctx context.Context, l *links.Link, id ids.ID) bool {
 	if id.Runner() == l.Number {
 		return true
 	}
@@ -139,8 +139,14 @@ func (s *Completions) reports(l *links.Link, id ids.ID) bool {
 		return false
 	}
 	home := view.RunnerByNumber(id.Runner())
-	away := home != nil && !view.PoolRunner(home.GetName()) && s.Links.Open(home.GetName()) == nil
-	return away || view.RunnerRemoved(id.Runner())
+	if home == nil {
+		return view.RunnerRemoved(id.Runner())
+	}
+	if view.PoolRunner(home.GetName()) {
+		return false
+	}
+	toHome := s.Links.Open(home.GetName())
+	return toHome == nil || toHome.LacksExecution(ctx, id.String())
 }
 
 // markStandIns keeps a home that returns from delivering the ends again that a visited runner has reported.
@@ -193,12 +199,12 @@ func gatherEnds(first toldEnds, told <-chan toldEnds) []toldEnds {
 
 // addEnds keeps the ends that this runner may report.
 // That the agent works there is for the state to check.
-func (s *Completions) addEnds(op *raftlogv1.RecordEnds, l *links.Link, msg *skerryv1.WatchEndsResponse) {
+func (s *Completions) addEnds(ctx context.Context, op *raftlogv1.RecordEnds, l *links.Link, msg *skerryv1.WatchEndsResponse) {
 	changes := s.Store.Read().ActiveVersion() >= state.EnvironmentEndVersion
 	guests := s.Store.Read().ActiveVersion() >= state.InstanceVersion
 	for _, end := range msg.GetEnds() {
 		out := &raftlogv1.End{Seq: end.GetSeq()}
-		if id, err := ids.Parse(ids.Execution, end.GetExecutionId()); err == nil && s.reports(l, id) && input.NamePattern.MatchString(end.GetAgent()) {
+		if id, err := ids.Parse(ids.Execution, end.GetExecutionId()); err == nil && s.reports(ctx, l, id) && input.NamePattern.MatchString(end.GetAgent()) {
 			out.ExecutionId, out.Agent, out.State = end.GetExecutionId(), end.GetAgent(), input.Clip(end.GetState(), 32)
 			out.Text, out.Seen = endText(end), s.Seen.Has(end.GetExecutionId()) || changes && end.GetStep()
 			out.Guest = guests && l.Census.HasGuest(end.GetAgent())

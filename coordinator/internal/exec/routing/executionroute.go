@@ -42,22 +42,22 @@ type executionCall struct {
 	send func(proto.Message) error
 }
 
-// runnerHolder is the name of a runner that keeps its own executions.
-type runnerHolder string
+// noHolder is the holder of a malformed id.
+type noHolder struct{}
 
-func (h runnerHolder) runner(context.Context) string { return string(h) }
+func (noHolder) runner(context.Context) string { return "" }
 
-func (runnerHolder) route(ctx context.Context, call executionCall) (Target, error) {
+func (noHolder) route(ctx context.Context, call executionCall) (Target, error) {
 	return call.find(ctx, call.id)
 }
 
-func (runnerHolder) describe(*skerryv1.Execution) bool { return false }
+func (noHolder) describe(*skerryv1.Execution) bool { return false }
 
 // holderOf chooses by the runner number that an id carries.
 func (c ExecutionRouter) holderOf(ctx context.Context, kind ids.Kind, text string) holder {
 	id, err := ids.Parse(kind, text)
 	if err != nil {
-		return runnerHolder("")
+		return noHolder{}
 	}
 	view := c.Router.Store.Read()
 	switch runner := view.RunnerByNumber(id.Runner()); {
@@ -68,7 +68,7 @@ func (c ExecutionRouter) holderOf(ctx context.Context, kind ids.Kind, text strin
 	case c.Router.Links.Open(runner.GetName()) == nil:
 		return strayHolder{executions: c, kind: kind, id: id, home: runner.GetName()}
 	default:
-		return runnerHolder(runner.GetName())
+		return connectedHolder{strayHolder{executions: c, kind: kind, id: id, home: runner.GetName()}}
 	}
 }
 

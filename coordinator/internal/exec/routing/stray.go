@@ -43,6 +43,28 @@ func (strayHolder) route(ctx context.Context, call executionCall) (Target, error
 
 func (strayHolder) describe(*skerryv1.Execution) bool { return false }
 
+// connectedHolder is the holder of an id whose runner is connected. That runner has the execution,
+// unless it has lost its data since it sent the execution on a visit.
+type connectedHolder struct{ strayHolder }
+
+func (h connectedHolder) runner(ctx context.Context) string {
+	view := h.executions.Router.Store.Read()
+	if h.kind == ids.Output || view.PoolRunner(h.home) || !h.mayHaveVisited(ctx, view) || !h.homeLacks(ctx) {
+		return h.home
+	}
+	return cmp.Or(h.visited(ctx, view), h.home)
+}
+
+// mayHaveVisited saves a call to the home for agents that have used no other runner.
+func (h connectedHolder) mayHaveVisited(ctx context.Context, view state.Reader) bool {
+	return slices.ContainsFunc(runnersUsedBy(view, auth.Caller(ctx)), func(name string) bool { return name != h.home })
+}
+
+func (h connectedHolder) homeLacks(ctx context.Context) bool {
+	l := h.executions.Router.Links.Open(h.home)
+	return l != nil && l.LacksExecution(ctx, h.id.As(ids.Execution).String())
+}
+
 // visited returns a permanent runner that has the execution, if the caller may know of that, or "".
 func (h strayHolder) visited(ctx context.Context, view state.Reader) string {
 	caller, links := auth.Caller(ctx), h.executions.Router.Links

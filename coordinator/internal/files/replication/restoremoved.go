@@ -147,6 +147,9 @@ func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
 	if loss := r.Replicator.lossOf(ws); err == nil && loss != nil {
 		r.Replicator.accepted.CompareAndDelete(id, loss)
 	}
+	if err == nil && !end.GetHandedOver() && !end.GetSourceMissing() {
+		r.reportLostResults(ctx, ws, l)
+	}
 	if from := ws.GetRestore(); err == nil && from.GetForkOf() != "" && r.Store.Read().Workspace(id).GetRestore() == nil {
 		r.releaseFork(ctx, id, from.GetRunner())
 	}

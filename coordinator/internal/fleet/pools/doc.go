@@ -64,6 +64,8 @@
 // home as they occur, so the workspace survives the removal of the visited runner. While the home is
 // not connected, and after its removal, calls find an execution by asking the agent's other runners, and the
 // visited runner's report of its end counts. Commands that had not started are lost with a removed home.
+// The same holds for the ids of a home that has returned without its data (unlisted.go). If the visited runner
+// returns without its data, the state sends the workspace home, and records that runner's copy as a lost branch.
 //
 // Drains. A drain waits for its runner's visitors, which leave when they are idle, and for the held commands
 // that have not started, because they need the home to start. Its deadline cancels only the held commands that

@@ -176,7 +176,7 @@ func (f *fleet) waitingFor(e *entry) wait {
 	permanent := e.storage != "" && !f.store.Read().PoolRunner(e.storage)
 	switch {
 	case e.phase > changing && permanent:
-		return wait{waitreason.Starting, "runner " + e.pilot}
+		return wait{waitreason.Starting, "runner " + e.pilot + ", to which it was sent; it may already be running there"}
 	case e.phase > changing:
 		return wait{waitreason.Starting, "pilot " + e.pilot}
 	case e.obstacle.text != "":

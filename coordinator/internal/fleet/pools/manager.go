@@ -107,6 +107,7 @@ func (m *Manager) reset() {
 	}
 	m.queue.entries, m.queue.loaded, m.queue.wishes = map[string]*entry{}, map[string]*links.Link{}, map[string]*wish{}
 	m.fleet.pilots, m.fleet.pools, m.fleet.leading = map[string]*pilot{}, map[string]*observation{}, false
+	m.queue.unlisted = map[string]*entry{}
 	m.queue.instancePools = map[string]string{}
 	m.jobs.byID = map[string]*job{}
 	m.visitor.stays, m.visitor.unread = map[string]*stay{}, map[string]bool{}

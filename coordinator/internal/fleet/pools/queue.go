@@ -82,6 +82,8 @@ type queue struct {
 	entries map[string]*entry
 	loaded  map[string]*links.Link
 	wishes  map[string]*wish // by workspace
+	// unlisted has the unfinished entries that their runner no longer listed when it reconnected, until they are checked.
+	unlisted map[string]*entry
 	// instancePools has the pool that the last plan chose for each demand.
 	instancePools map[string]string
 }
@@ -107,7 +109,10 @@ func (q *queue) open(ctx context.Context, storage string) (*links.Link, error) {
 	if err != nil {
 		return nil, targetOf(l).Failure(ctx, err, routing.Reads)
 	}
-	q.mu.update(func() { q.merge(l, all) })
+	q.mu.update(func() {
+		q.noteUnlisted(l.Name, all)
+		q.merge(l, all)
+	})
 	return l, nil
 }
 

@@ -15,9 +15,6 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// entryExecutionsLost is the kind of the inbox entry for queued commands whose ids the leader does not know.
-const entryExecutionsLost = "executions_lost"
-
 // completions remembers the executions whose end their agent has received.
 type completions interface {
 	Has(id string) bool
@@ -77,7 +74,7 @@ func (r *Executions) workspaceNotices(view state.Reader, runner string) (notices
 		if ws.GetVisitHome() == runner && !r.queue.hasRead(runner) {
 			text := fmt.Sprintf("Runner %s was removed, with any commands of workspace %s that were still queued. The workspace stays on runner %s, "+
 				"which has the commands that had started. List your executions, and submit the missing ones again.", runner, ws.GetId(), ws.GetRunner())
-			notices = append(notices, &raftlogv1.InboxEntry{Agent: ws.GetAgent(), Kind: entryExecutionsLost, Id: ws.GetId(), Text: text})
+			notices = append(notices, &raftlogv1.InboxEntry{Agent: ws.GetAgent(), Kind: state.EntryExecutionsLost, Id: ws.GetId(), Text: text})
 		}
 	}
 	return notices
@@ -105,7 +102,7 @@ func (r *Executions) unreportedEnd(ctx context.Context, home string, o orphan) s
 	case r.store.Read().Runner(o.visited) == nil:
 		return "execution lost, with an unknown outcome: runners " + home + " and " + o.visited + " were removed"
 	}
-	x, err := r.readOn(ctx, o)
+	x, err := readOn(ctx, r.links, o)
 	switch {
 	case connect.CodeOf(err) == connect.CodeNotFound:
 		return "execution lost: runner " + home + " was removed, and runner " + o.visited + " has no record of it" + again
@@ -117,10 +114,10 @@ func (r *Executions) unreportedEnd(ctx context.Context, home string, o orphan) s
 	return ""
 }
 
-func (r *Executions) readOn(ctx context.Context, o orphan) (*skerryv1.Execution, error) {
+func readOn(ctx context.Context, runners links.Directory, o orphan) (*skerryv1.Execution, error) {
 	ctx, cancel := context.WithTimeout(ctx, links.AskTimeout)
 	defer cancel()
-	l := r.links.Get(o.visited)
+	l := runners.Get(o.visited)
 	if l == nil {
 		return nil, rpcerr.Unreachable(o.visited)
 	}

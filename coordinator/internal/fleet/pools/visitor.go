@@ -57,6 +57,7 @@ type visitLine struct {
 // round starts what is due, and reports whether any workspace waits or visits.
 func (v *visitor) round(ctx context.Context, view state.Reader) bool {
 	v.readNew(ctx)
+	v.checkUnlisted(ctx, view)
 	lines := v.lines(ctx, view)
 	var requests []*schedule.Request
 	for _, id := range slices.Sorted(maps.Keys(lines)) {
@@ -70,7 +71,7 @@ func (v *visitor) round(ctx context.Context, view state.Reader) bool {
 		}
 	}
 	// The entries of a deleted workspace have no stay, but their failed jobs must be repeated too.
-	return len(v.stays)+len(v.unread)+len(v.queue.entries) > 0
+	return len(v.stays)+len(v.unread)+len(v.queue.entries)+len(v.queue.unlisted) > 0
 }
 
 func (v *visitor) readNew(ctx context.Context) {
@@ -388,6 +389,10 @@ func (v *visitor) bringBack(ctx context.Context, e *entry, l *links.Link) error 
 	}
 	v.chips.Withdraw(e.GetId())
 	home, err := v.queue.open(ctx, e.storage)
+	if v.queue.find(e.GetId()) == nil {
+		// The home no longer holds it, and would not report its end. The visited runner does that only while the home has no record.
+		return nil
+	}
 	if err == nil {
 		err = copyExecution(ctx, l, home, e.GetAgent(), e.GetId())
 	}

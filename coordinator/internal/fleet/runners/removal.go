@@ -10,6 +10,7 @@ import (
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/problem"
@@ -76,12 +77,26 @@ func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv
 		out.Losses = append(out.Losses, "the only complete copy of an image that is read on demand by "+dependents)
 	}
 	for _, ws := range s.Store.Read().WorkspacesOfRunner(name) {
-		out.LostWorkspaces = append(out.LostWorkspaces, ws.GetId())
+		if ws.GetVisitHome() == "" {
+			out.LostWorkspaces = append(out.LostWorkspaces, ws.GetId())
+		}
+	}
+	if visitors := countVisitors(view, name); visitors > 0 {
+		out.Losses = append(out.Losses, fmt.Sprintf("any changes that %d visiting workspaces had not copied home; these workspaces return to their homes automatically", visitors))
 	}
 	if l := s.Links.Get(name); l != nil {
 		_ = l.Conn.Close()
 	}
 	return connect.NewResponse(out), nil
+}
+
+func countVisitors(view state.Reader, runner string) (visitors int) {
+	for _, ws := range view.WorkspacesOfRunner(runner) {
+		if ws.GetVisitHome() != "" {
+			visitors++
+		}
+	}
+	return visitors
 }
 
 func removalRefused(err error) error {
