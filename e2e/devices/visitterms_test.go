@@ -10,6 +10,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
+//skerry:test slow
 func TestAnAcceptedCommandKeepsItsTermsIfTheHomeLosesAChip(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "", chips(2, "")+"limits: {open_files: 300}\n", chips(2, "")+"limits: {open_files: 400}\n")
