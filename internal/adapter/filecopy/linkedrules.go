@@ -43,6 +43,16 @@ func (r linkedRules) targetNames(file string) []string {
 	return slices.DeleteFunc(r.links.names(file), func(name string) bool { return name != file && r.onlyLinked[r.links.location(name)] })
 }
 
+// anyBelow reports whether the rules have something below a directory, also through a symlink that leads into it.
+func (r linkedRules) anyBelow(dir string, has, hasBelow func(string) bool) bool {
+	for _, link := range r.links.leadingInto[dir] {
+		if names := r.links.names(link); slices.ContainsFunc(names, has) || slices.ContainsFunc(names, hasBelow) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(r.links.names(dir), hasBelow)
+}
+
 func (r linkedRules) Names(file string) bool {
 	return slices.ContainsFunc(r.targetNames(file), r.rules.Names)
 }
@@ -53,11 +63,11 @@ func (r linkedRules) Match(file string) bool {
 }
 
 func (r linkedRules) MayBuildBelow(dir string) bool {
-	return slices.ContainsFunc(r.links.names(dir), r.rules.MayBuildBelow)
+	return r.anyBelow(dir, r.rules.Match, r.rules.MayBuildBelow)
 }
 
 func (r linkedRules) NamesBelow(dir string) bool {
-	return slices.ContainsFunc(r.links.names(dir), r.rules.NamesBelow)
+	return r.anyBelow(dir, r.rules.Names, r.rules.NamesBelow)
 }
 
 func (r linkedRules) Needs(file string) bool {
@@ -65,7 +75,7 @@ func (r linkedRules) Needs(file string) bool {
 }
 
 func (r linkedRules) NeedsBelow(dir string) bool {
-	return slices.ContainsFunc(r.links.names(dir), r.rules.NeedsBelow)
+	return r.anyBelow(dir, r.rules.Needs, r.rules.NeedsBelow)
 }
 
 func (r linkedRules) MayNeed(file string) bool {
@@ -73,7 +83,7 @@ func (r linkedRules) MayNeed(file string) bool {
 }
 
 func (r linkedRules) MayNeedBelow(dir string) bool {
-	return slices.ContainsFunc(r.links.names(dir), r.rules.MayNeedBelow)
+	return r.anyBelow(dir, r.rules.MayNeed, r.rules.MayNeedBelow)
 }
 
 func (r linkedRules) MayBeInput(file string) bool {

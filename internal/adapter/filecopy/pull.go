@@ -215,7 +215,7 @@ func (r receiver) write(c step, content io.Reader) (err error) {
 	case c.from.isDir():
 		err = r.root.Mkdir(c.path, c.mode()|0o700)
 	case c.to == nil && !c.from.mode.IsRegular():
-		err = r.root.Symlink(c.from.target, c.path)
+		err = r.writeSymlink(c.path, c)
 	default:
 		err = install(r.root, c.path, c.to != nil, func(tmp string) error { return r.stage(tmp, c, content) })
 	}
@@ -230,12 +230,21 @@ func (r receiver) stage(tmp string, c step, content io.Reader) (err error) {
 	if c.from.mode.IsRegular() {
 		err = r.writeFile(tmp, c, content)
 	} else {
-		err = r.root.Symlink(c.from.target, tmp)
+		err = r.writeSymlink(tmp, c)
 	}
 	if err != nil || c.to == nil {
 		return err
 	}
 	return r.prepare(c)
+}
+
+// writeSymlink gives the symlink a time of its own, which make -L reads.
+func (r receiver) writeSymlink(name string, c step) error {
+	err := r.root.Symlink(c.from.target, name)
+	if modified := r.times.of(c); err == nil && !modified.IsZero() {
+		_ = setSymlinkTime(r.root, name, modified) // some file systems refuse it
+	}
+	return err
 }
 
 func (r receiver) writeFile(name string, c step, content io.Reader) error {

@@ -41,7 +41,7 @@ func (t *timing) followRecipes() {
 		case s.to.isDir() && t.source.top.at(s.path).isDir() && !hasPrerequisites[file]: // make would not rebuild it after rsync either
 		case isEqual && isOutdated:
 			s.time = s.from.modified
-		case !isEqual, mayBeOutdated[file]:
+		case !isEqual, mayBeOutdated[file], t.survey().hasSourceAfter(s.from.modified):
 			missed = append(missed, s)
 		}
 	}

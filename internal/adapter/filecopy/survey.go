@@ -26,6 +26,9 @@ type destTimes struct {
 // cannotOutdate reports whether a new time is safe for a copied entry even if that is an output.
 func (d destTimes) cannotOutdate(s *step) bool { return !d.unseen && s.time.After(d.newestSource) }
 
+// hasSourceAfter reports whether a prerequisite may be newer than a time.
+func (d destTimes) hasSourceAfter(t time.Time) bool { return d.unseen || d.newestSource.After(t) }
+
 // destSurvey walks one tree of the destination. Its paths are relative to the project.
 type destSurvey struct {
 	*project

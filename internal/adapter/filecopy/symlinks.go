@@ -24,6 +24,8 @@ type symlinks struct {
 	texts map[string]string
 	// leadingTo has the symlinks by the real paths at which they end, and namesIn has their names by their directories.
 	leadingTo, namesIn map[string][]string
+	// leadingInto has them by each directory above their ends.
+	leadingInto map[string][]string
 }
 
 // findSymlinks takes the absolute path of the synced directory at the destination.
@@ -50,12 +52,15 @@ func (pr *project) findSymlinks(dir string) symlinks {
 }
 
 func newSymlinks(top string, texts map[string]string) symlinks {
-	l := symlinks{top: path.Join("/", top), texts: texts, leadingTo: map[string][]string{}, namesIn: map[string][]string{}}
+	l := symlinks{top: path.Join("/", top), texts: texts, leadingTo: map[string][]string{}, namesIn: map[string][]string{}, leadingInto: map[string][]string{}}
 	for _, link := range slices.Sorted(maps.Keys(texts)) {
 		l.namesIn[path.Dir(link)] = append(l.namesIn[path.Dir(link)], path.Base(link))
 		end := l.follow(link)
 		if at, inside := relative(l.top, end); inside {
 			l.leadingTo[at] = append(l.leadingTo[at], link)
+			for dir := path.Dir(at); dir != "."; dir = path.Dir(dir) {
+				l.leadingInto[dir] = append(l.leadingInto[dir], link)
+			}
 		} else if back, isAbove := relative(end, l.top); isAbove {
 			l.leadingTo["."] = append(l.leadingTo["."], path.Join(link, back))
 		}

@@ -72,6 +72,10 @@ func (s step) isNewerAtSource() bool {
 	return s.from.modified.After(s.to.modified) && !slices.ContainsFunc([]time.Duration{100, time.Microsecond, time.Millisecond, time.Second}, isTruncated)
 }
 
+func (s step) changesOnlyMode() bool {
+	return s.to != nil && s.from.mode.IsRegular() && s.from.version().same(s.to.version())
+}
+
 func later(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
@@ -84,6 +88,9 @@ func (t *timing) addEntries() {
 	for i := range t.copies {
 		s := &t.copies[i]
 		s.time = s.from.modified
+		if s.changesOnlyMode() && t.record.shared(s.path).Renewed == s.to.modified.UnixNano() {
+			s.time = later(s.time, s.to.modified) // make may not have seen the renewal yet
+		}
 		if s.from.mode.IsRegular() || s.from.isDir() {
 			t.changed = append(t.changed, s)
 		}
@@ -112,7 +119,7 @@ func (t *timing) addEntries() {
 func (t *timing) renewSources() (missed []*step) {
 	candidates := slices.DeleteFunc(slices.Clone(t.changed), func(s *step) bool {
 		isUnneededDir := s.from.isDir() && !t.project.needs(s.path)
-		return isUnneededDir || t.project.names(s.path) || !t.project.mayNeed(s.path)
+		return isUnneededDir || s.changesOnlyMode() || t.project.names(s.path) || !t.project.mayNeed(s.path)
 	})
 	if len(candidates) == 0 {
 		return nil
