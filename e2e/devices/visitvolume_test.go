@@ -38,6 +38,7 @@ func TestAWritableVolumeIsNotSwappedForLackOfChips(t *testing.T) {
 	job := ann.Start(t, "sleep 600", onChips(2))
 	s.awaitState(ann, job.Id, skerryv1.StateRunning)
 	s.wantRefusal(ann, &skerryv1.RunOptions{Join: job.Id, Volumes: lab}, "volumes.lab.shared_id")
+	s.wantRefusal(ann, &skerryv1.RunOptions{Join: job.Id, PersistentHome: new(true)}, `is on runner "r1"`)
 	beside := ann.Start(t, "cat /data/lab/step", &skerryv1.RunOptions{Concurrent: new(true), Background: true, Volumes: lab})
 	s.awaitReason(ann, beside.Id, "it cannot run there: its volume lab")
 	s.Cancel(ann.Client, job.Id)

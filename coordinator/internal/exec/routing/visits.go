@@ -10,6 +10,7 @@ import (
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/exec/defaults"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -67,12 +68,16 @@ func (x runnerExecutor) addPlacement(ctx context.Context, l launch, ws *raftlogv
 	need.WorkloadId, need.Priority, need.ApiLevel = job.GetWorkloadId(), job.GetPriority(), l.needs.APILevel
 	l.addObserved(ctx, need, opts, job)
 	need.Runner = state.HomeOf(ws)
+	hasPersistentHome := opts.GetPersistentHome() || job.GetPersistentHome()
 	switch {
+	case hasPersistentHome && l.joins != "" && l.joins != need.GetRunner():
+		return problem.Invalid("options.persistentHome", "omit it, or omit join to wait for the end of the visit",
+			"is on runner %q, but the joined execution is visiting runner %q", need.GetRunner(), l.joins)
 	case l.joins != "":
 		need.Runner, need.RunnerReason = l.joins, "it joins an execution there"
 	case l.named:
 		need.RunnerReason = "the call names that runner"
-	case opts.GetPersistentHome() || job.GetPersistentHome():
+	case hasPersistentHome:
 		need.RunnerReason = "its persistent home is there"
 	default:
 		base, err := x.router.environments().runnerOfBase(ctx, ws, *l.environment())
