@@ -11,14 +11,15 @@ import (
 // alter what their recipes do, whatever the rules say: a script can read its settings from a .csv file, or its prompt from a .md file.
 // rsync would bring back the source's outdated target, and make would run the new recipe.
 //
-// An equal target gets the source's time, as with rsync. A target that the sync keeps may be a hand edit, so it only gets a warning.
+// An equal target gets the source's time, as with rsync, even if the sync brings nothing: a failed recipe may have rewritten it.
+// A target that the sync keeps may be a hand edit, so it only gets a warning.
 func (t *timing) followRecipes() {
 	if !t.hasBuildFiles {
 		return
 	}
 	changes := t.arrivingChanges()
 	targets := t.targetsNewerAtDest()
-	if len(changes) == 0 || len(targets) == 0 {
+	if len(targets) == 0 {
 		return
 	}
 	atSource := map[string]time.Time{}
@@ -41,11 +42,16 @@ func (t *timing) followRecipes() {
 		case s.to.isDir() && t.source.top.at(s.path).isDir() && !hasPrerequisites[file]: // make would not rebuild it after rsync either
 		case isEqual && isOutdated:
 			s.time = s.from.modified
+		case !isEqual && len(changes) == 0: // the sync lists it as skipped
 		case !isEqual, mayBeOutdated[file], t.survey().hasSourceAfter(s.from.modified):
 			missed = append(missed, s)
 		}
 	}
-	t.warn("if their recipes have failed, or read "+firstNames(changes)+" without a rule that says so, run make -B at the destination for these outputs", missed)
+	cause := "if their recipes have failed"
+	if len(changes) > 0 {
+		cause += ", or read " + firstNames(changes) + " without a rule that says so"
+	}
+	t.warn(cause+", run make -B at the destination for these outputs", missed)
 }
 
 // targetsNewerAtDest returns the kept and the equal targets that the destination has written last, by their paths in the project.

@@ -37,7 +37,9 @@ type timing struct {
 // the output. A rule that it cannot read thus leaves the result of rsync.
 func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 	renewals, earlier := p.undoRenewals()
-	if len(p.copies)+len(p.deletions) == 0 && !slices.ContainsFunc(slices.Concat(p.unchanged, p.dirs, p.keptFiles()), step.isNewerAtSource) {
+	isTouched := slices.ContainsFunc(slices.Concat(p.unchanged, p.dirs, p.keptFiles()), step.isNewerAtSource)
+	isRewritten := slices.ContainsFunc(p.unchanged, step.isNewerAtDest)
+	if len(p.copies)+len(p.deletions) == 0 && !isTouched && !isRewritten {
 		return
 	}
 	project := p.openProject(ctx, local, there)
@@ -70,6 +72,10 @@ func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 func (s step) isNewerAtSource() bool {
 	isTruncated := func(unit time.Duration) bool { return s.from.modified.Truncate(unit).Equal(s.to.modified) }
 	return s.from.modified.After(s.to.modified) && !slices.ContainsFunc([]time.Duration{100, time.Microsecond, time.Millisecond, time.Second}, isTruncated)
+}
+
+func (s step) isNewerAtDest() bool {
+	return s.to.mode.IsRegular() && step{from: s.to, to: s.from}.isNewerAtSource()
 }
 
 func (s step) changesOnlyMode() bool {

@@ -39,9 +39,7 @@ type Target struct {
 	// execution, when set, is the id that a storage runner gave to what the call starts.
 	// unknownKey, when set, replaces the runner's error for a key that has started nothing.
 	unknownKey error
-	// firstRead says that the agent has no workspace, and that the call must not create one.
-	firstRead bool
-	execution string
+	execution  string
 	// terms, when set, are the settings that the home has resolved for what the call starts.
 	terms *skerryv1.HomeTerms
 	// defaulted names the options of a call with onlyKnown that come from the agent's defaults.
