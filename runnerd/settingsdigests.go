@@ -29,17 +29,18 @@ func (c Config) contentDigests(host hostFacts) map[string]string {
 	for name, policy := range c.Network.Policies {
 		digests[visit.PolicyPrefix+name] = c.policyDigest(policy)
 	}
+	// The commands of a daemon that is not root have its user and groups.
+	groups, _ := os.Getgroups() // it cannot fail on Linux
+	if os.Geteuid() == 0 {
+		groups = nil
+	}
+	daemon := digestOf([]any{os.Geteuid(), os.Getegid(), sorted(groups)})
 	for name, v := range c.Volumes {
-		if v.SharedID == "" {
-			digests[visit.VolumePrefix+name] = digestOf([]any{"only on", c.Name})
-			continue
+		reported := visit.Volume{Storage: digestOf(v.SharedID), Daemon: daemon, Shared: v.SharedID != "", Writable: v.Writable}
+		if !reported.Shared {
+			reported.Storage = digestOf([]string{"only on", c.Name})
 		}
-		// The commands of a daemon that is not root have its user and groups.
-		groups, _ := os.Getgroups() // it cannot fail on Linux
-		if os.Geteuid() == 0 {
-			groups = nil
-		}
-		digests[visit.VolumePrefix+name] = digestOf([]any{v.SharedID, v.Writable, os.Geteuid(), os.Getegid(), sorted(groups)})
+		digests[visit.VolumePrefix+name] = reported.Content()
 	}
 	for name, account := range host.accounts {
 		account.Groups = sorted(account.Groups)

@@ -47,13 +47,19 @@ func TestAWritableVolumeIsNotSwappedForLackOfChips(t *testing.T) {
 
 func TestAVolumeThatTheHomeLacksMustBeUnambiguous(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "", chips(0, ""), ownLab(t, 1, "node: two"), ownLab(t, 1, ""))
+	s := newSite(t, "", chips(0, "site: x"), ownLab(t, 1, "site: x, node: two"), ownLab(t, 1, "site: x"))
 	ann := s.labAgent("ann")
 	ann.On(t, "r1", "true")
 	s.wantRefusal(ann, withLab(""), "volumes.lab.shared_id")
 	chosen := withLab("")
+	chosen.RunnerSelector = []string{"site=x"}
+	s.wantRefusal(ann, chosen, "volumes.lab.shared_id")
 	chosen.RunnerSelector = []string{"node=two"}
 	s.wantRun(ann, ann.Start(t, "ls /data/lab", chosen), "r2", "")
+
+	s.awaitHome(ann)
+	s.Crash("r2")
+	s.wantRefusal(ann, withLab(""), "its volume lab may not be that of r2")
 }
 
 func TestAMigrationGivesAWaitingCommandNoOtherVolume(t *testing.T) {

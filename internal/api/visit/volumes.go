@@ -2,6 +2,7 @@ package visit
 
 import (
 	"slices"
+	"strings"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -10,43 +11,59 @@ import (
 // settings, with an empty message, if the command has volumes and the home can never run it.
 func OnlyOwner(s *skerryv1.CommandSettings) bool { return s != nil && s.GetDefaultTimeout() == nil }
 
-// Volumes describes a runner's volumes.
-type Volumes struct {
-	Runner string
-	// Content is from the runner's report.
-	Content  map[string]string
-	Writable []string
+// Volume is what a runner reports of one. The zero value stands for a runner that lacks it, or has not reported.
+type Volume struct {
+	// Storage is a digest of its shared_id, or else of the runner's name. Daemon is one of the daemon's user and groups.
+	Storage, Daemon  string
+	Shared, Writable bool
 }
 
-// VolumeObstacle is Obstacle for a command that gets another runner's settings, because its home can never run it.
-// A writable volume of the home must still be the same there, and the command must have its owner on a shared one.
-func (c Command) VolumeObstacle(home Volumes, owner *skerryv1.HostOwner, there map[string]string) string {
-	usesShared := false
-	for _, name := range c.Volumes {
-		digest := home.Content[VolumePrefix+name]
-		isShared := digest != "" && digest == there[VolumePrefix+name]
-		if !isShared && slices.Contains(home.Writable, name) {
-			return OtherVolume(name, home.Runner)
-		}
-		usesShared = usesShared || isShared
+const sharedWord, writableWord = "shared", "writable"
+
+// Content returns the volume's value in SettingsReport.content.
+func (v Volume) Content() string {
+	words := []string{v.Storage, v.Daemon}
+	if v.Shared {
+		words = append(words, sharedWord)
 	}
-	differs := func(key string) bool { return home.Content[key] != there[key] }
-	hasOtherUID := owner.GetLocal() || owner.GetOfAgent() && differs(OwnersKey) || differs(ProjectPrefix+c.Project)
-	if usesShared && hasOtherUID {
-		return OtherOwner(c.Project, home.Runner)
+	if v.Writable {
+		words = append(words, writableWord)
 	}
-	return ""
+	return strings.Join(words, " ")
 }
 
-// AmbiguousVolume returns the first of the command's volumes that is writable on one of some runners, and
-// may be other storage on another. It returns "" if there is none.
-func (c Command) AmbiguousVolume(runners []Volumes) string {
+func volumeIn(content map[string]string, name string) Volume {
+	words := strings.Fields(content[VolumePrefix+name])
+	if len(words) < 2 {
+		return Volume{}
+	}
+	return Volume{Storage: words[0], Daemon: words[1], Shared: slices.Contains(words, sharedWord), Writable: slices.Contains(words, writableWord)}
+}
+
+// OtherDisk returns the first of the command's volumes that may be other storage on b than on a, and is writable on either.
+// It returns "" if there is none. A runner without a report can have any volume that is not shared.
+func (c Command) OtherDisk(a, b *skerryv1.SettingsReport) string {
 	for _, name := range c.Volumes {
-		isWritable := func(r Volumes) bool { return slices.Contains(r.Writable, name) }
-		differs := func(r Volumes) bool { return r.Content[VolumePrefix+name] != runners[0].Content[VolumePrefix+name] }
-		if slices.ContainsFunc(runners, isWritable) && slices.ContainsFunc(runners, differs) {
+		x, y := volumeIn(a.GetContent(), name), volumeIn(b.GetContent(), name)
+		differs := x.Storage != "" && y.Storage != "" && x.Storage != y.Storage
+		mayDiffer := (a == nil || b == nil) && !x.Shared && !y.Shared
+		if (differs || mayDiffer) && (x.Writable || y.Writable) {
 			return name
 		}
 	}
 	return ""
+}
+
+// HasOtherUID reports whether the command may have another host user on b than on a, on a volume that both share.
+// owner is the one that it has at home.
+func (c Command) HasOtherUID(a, b *skerryv1.SettingsReport, owner *skerryv1.HostOwner) bool {
+	differs := func(key string) bool { return a.GetContent()[key] != b.GetContent()[key] }
+	usesAgentUID := a.GetContent()[ProjectPrefix+c.Project] == ""
+	return slices.ContainsFunc(c.Volumes, func(name string) bool {
+		x, y := volumeIn(a.GetContent(), name), volumeIn(b.GetContent(), name)
+		if !x.Shared || x.Storage != y.Storage {
+			return false
+		}
+		return x.Daemon != y.Daemon || differs(ProjectPrefix+c.Project) || usesAgentUID && (owner.GetLocal() || differs(OwnersKey))
+	})
 }

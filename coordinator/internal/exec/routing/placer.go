@@ -81,9 +81,6 @@ func (s *Placer) describe(view state.Reader, r *raftlogv1.Runner, project string
 	for _, v := range told.Volumes {
 		if resources.MayMount(project, v.GetProjects()) {
 			p.Volumes = append(p.Volumes, v.GetName())
-			if v.GetWritable() {
-				p.WritableVolumes = append(p.WritableVolumes, v.GetName())
-			}
 		}
 	}
 	if len(told.Devices) > 0 {

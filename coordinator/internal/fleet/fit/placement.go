@@ -42,9 +42,9 @@ type Runner struct {
 	LaunchProblem string
 	// Capacity is nil if it is unknown.
 	Capacity *skerryv1.Capacity
-	// Volumes are those that the agent may mount there, and WritableVolumes those of them that it may write.
-	Volumes, WritableVolumes []string
-	APILevel                 uint32
+	// Volumes are those that the agent may mount there.
+	Volumes  []string
+	APILevel uint32
 	// Storage runners and pilots get workspaces only through pools.
 	Storage, Pilot bool
 	// HostNetworks are its network policies that give the host's network.

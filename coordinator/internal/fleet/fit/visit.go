@@ -13,8 +13,6 @@ import (
 // Unlike is the reason of a runner that cannot stand in for a workspace's own.
 const Unlike Reason = "unlike"
 
-const chooseByLabel = "; to accept that, select the runner by a label that the workspace's own lacks"
-
 // Whether a permanent runner has what a held command needs.
 var (
 	knowsVisits = Check{TooOld,
@@ -62,7 +60,7 @@ var (
 		}}
 	sameVolumes = Check{Volume,
 		func(h *Host, w *Work) bool { return otherVolumes(h, w) != "" },
-		func(h *Host, w *Work) string { return otherVolumes(h, w) + chooseByLabel }}
+		otherVolumes}
 	withoutVolumes = Check{Volume,
 		func(_ *Host, w *Work) bool { return len(w.Needs.Volumes) > 0 },
 		func(_ *Host, w *Work) string {
@@ -121,34 +119,6 @@ func otherSettings(h *Host, w *Work) string {
 func lessMemory(h *Host, w *Work) bool {
 	limit, has := uint64(w.Terms.GetSettings().GetMemory()), h.Capacity.GetMemory()
 	return w.Command.Memory == 0 && has > 0 && has < min(limit, w.Home.Capacity.GetMemory())
-}
-
-// otherVolumes accepts any volumes for a command whose selector asks for another runner than its home.
-func otherVolumes(h *Host, w *Work) string {
-	if hasLabels.fails(w.Home, w) || w.Home.Scheduling.GetSettings() == nil {
-		return ""
-	}
-	return w.Command.VolumeObstacle(w.Home.volumes(), w.Owner, h.volumes().Content)
-}
-
-func (h *Host) volumes() visit.Volumes {
-	return visit.Volumes{Runner: h.Name, Content: h.Scheduling.GetSettings().GetContent(), Writable: h.WritableVolumes}
-}
-
-// AmbiguousVolume says why the choice between some runners would decide which files a command gets, or returns "".
-// A selector leaves that choice to Skerry, and a gang uses several runners anyway.
-func AmbiguousVolume(hosts []*Host, w *Work) string {
-	if len(w.Selector) > 0 || w.Nodes > 1 {
-		return ""
-	}
-	var all []visit.Volumes
-	for _, h := range hosts {
-		all = append(all, h.volumes())
-	}
-	if name := w.Command.AmbiguousVolume(all); name != "" {
-		return visit.OtherVolume(name, "the other runners that could run the command") + chooseByLabel
-	}
-	return ""
 }
 
 func otherDefaults(h *Host, w *Work) bool {

@@ -92,7 +92,8 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 		return c
 	}
 	refuses, hasFreeChips := f.workspaces.Hosts(ws), map[string]bool{}
-	var alike []*fit.Host
+	// alike could run the command, and visitedDown may have run an earlier one.
+	var alike, visitedDown []*fit.Host
 	for _, r := range f.placer.RunnersToVisit(view, ws.GetAgent()) {
 		host := f.hostOf(r)
 		if r.Name == ws.GetRunner() && r.Schedule == skerryv1.RunnerCordoned { // its workspaces stay usable
@@ -116,6 +117,9 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 			// Only the labels of such a runner are known.
 			if fit.Command.Failed(host, work).Reason != fit.Label && !view.PoolRunner(r.Name) {
 				c.down, c.later = r.Name, c.later || reconnects || accepted
+				if copyOn(view, ws, r.Name) != nil {
+					visitedDown = append(visitedDown, host)
+				}
 			}
 		case fit.OutOfScope, fit.Storage, fit.Pilot, fit.TooOld:
 		default:
@@ -128,9 +132,9 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 			}
 		}
 	}
-	if why := fit.AmbiguousVolume(alike, work); why != "" {
+	if why := fit.AmbiguousVolumes(alike, visitedDown, work); why.Reason != "" {
 		c.visits, c.later = nil, false
-		c.unlike = slices.Insert(c.unlike, 0, fit.Rejection{Runner: alike[0].Name, Reason: fit.Unlike, Message: why})
+		c.unlike = slices.Insert(c.unlike, 0, why)
 	}
 	// A waiting command reports the first of these.
 	slices.SortStableFunc(c.unlike, func(a, b fit.Rejection) int {
