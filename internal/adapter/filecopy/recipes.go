@@ -4,6 +4,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -42,7 +43,7 @@ func (t *timing) followRecipes() {
 		case s.to.isDir() && t.source.top.at(s.path).isDir() && !hasPrerequisites[file]: // make would not rebuild it after rsync either
 		case isEqual && isOutdated:
 			s.time = s.from.modified
-		case !isEqual && len(changes) == 0: // the sync lists it as skipped
+		case len(changes) == 0 && t.listsAsSkipped(s.path):
 		case !isEqual, mayBeOutdated[file], t.survey().hasSourceAfter(s.from.modified):
 			missed = append(missed, s)
 		}
@@ -82,6 +83,11 @@ func (t *timing) targetsNewerAtDest() map[string]*step {
 		}
 	}
 	return targets
+}
+
+// listsAsSkipped reports whether the sync's report names an entry, or one below it.
+func (t *timing) listsAsSkipped(entry string) bool {
+	return slices.ContainsFunc(t.report.Edited, func(at string) bool { return at == entry || strings.HasPrefix(at, entry+"/") })
 }
 
 // directoryTarget returns the nearest target above a kept file. It returns nil if there is none, or the file is equal on both sides.

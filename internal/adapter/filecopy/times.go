@@ -38,7 +38,7 @@ type timing struct {
 func (p *planner) planTimes(ctx context.Context, local *Local, there *remote) {
 	renewals, earlier := p.undoRenewals()
 	isTouched := slices.ContainsFunc(slices.Concat(p.unchanged, p.dirs, p.keptFiles()), step.isNewerAtSource)
-	isRewritten := slices.ContainsFunc(p.unchanged, step.isNewerAtDest)
+	isRewritten := slices.ContainsFunc(slices.Concat(p.unchanged, p.dirs), step.isNewerAtDest)
 	if len(p.copies)+len(p.deletions) == 0 && !isTouched && !isRewritten {
 		return
 	}
@@ -74,9 +74,7 @@ func (s step) isNewerAtSource() bool {
 	return s.from.modified.After(s.to.modified) && !slices.ContainsFunc([]time.Duration{100, time.Microsecond, time.Millisecond, time.Second}, isTruncated)
 }
 
-func (s step) isNewerAtDest() bool {
-	return s.to.mode.IsRegular() && step{from: s.to, to: s.from}.isNewerAtSource()
-}
+func (s step) isNewerAtDest() bool { return step{from: s.to, to: s.from}.isNewerAtSource() }
 
 func (s step) changesOnlyMode() bool {
 	return s.to != nil && s.from.mode.IsRegular() && s.from.version().same(s.to.version())
