@@ -75,7 +75,8 @@ func (s destSurvey) walk(ctx context.Context, at string, dir *node) {
 	}
 	hidesPrerequisites := dir.children == nil && s.targets.MayNeedBelow(at)
 	s.found.unseen = s.found.unseen || hidesPrerequisites
-	s.found.unseenOutputs = s.found.unseenOutputs || dir.children == nil && s.targets.MayBuildBelow(at)
+	hidesOutputs := dir.children == nil && s.targets.MayBuildBelow(at)
+	s.found.unseenOutputs = s.found.unseenOutputs || hidesOutputs
 	for name, child := range dir.children {
 		file := path.Join(at, name)
 		isNeeded := s.targets.Needs(file) || s.targets.NeedsBelow(file)
@@ -84,7 +85,8 @@ func (s destSurvey) walk(ctx context.Context, at string, dir *node) {
 		case file == s.synced, s.replaced[file], s.leadsToSynced(file):
 		case child.mode.Type() == fs.ModeSymlink, child.private:
 			s.found.unseen = s.found.unseen || isNeeded || s.targets.MayNeedBelow(file)
-			s.found.unseenOutputs = s.found.unseenOutputs || isBuilt || s.targets.MayNeedBelow(file) && s.targets.MayBuildBelow(file)
+			mayHideOutputs := s.targets.MayNeedBelow(file) && s.targets.MayBuildBelow(file)
+			s.found.unseenOutputs = s.found.unseenOutputs || isBuilt || mayHideOutputs
 		case child.isDir() && holdsState(name) && !isNeeded && !isBuilt:
 		default:
 			s.add(file, child)

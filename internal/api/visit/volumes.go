@@ -43,11 +43,13 @@ func volumeIn(content map[string]string, name string) Volume {
 // OtherDisk returns the first of the command's volumes that may be other storage on b than on a, and is writable on either.
 // It returns "" if there is none. A runner without a report can have any volume that is not shared.
 func (c Command) OtherDisk(a, b *skerryv1.SettingsReport) string {
+	lacksReport := a == nil || b == nil
 	for _, name := range c.Volumes {
 		x, y := volumeIn(a.GetContent(), name), volumeIn(b.GetContent(), name)
 		differs := x.Storage != "" && y.Storage != "" && x.Storage != y.Storage
-		mayDiffer := (a == nil || b == nil) && !x.Shared && !y.Shared
-		if (differs || mayDiffer) && (x.Writable || y.Writable) {
+		mayDiffer := lacksReport && !x.Shared && !y.Shared
+		isOther, isWritable := differs || mayDiffer, x.Writable || y.Writable
+		if isOther && isWritable {
 			return name
 		}
 	}
@@ -59,11 +61,13 @@ func (c Command) OtherDisk(a, b *skerryv1.SettingsReport) string {
 func (c Command) HasOtherUID(a, b *skerryv1.SettingsReport, owner *skerryv1.HostOwner) bool {
 	differs := func(key string) bool { return a.GetContent()[key] != b.GetContent()[key] }
 	usesAgentUID := a.GetContent()[ProjectPrefix+c.Project] == ""
+	mayHaveOtherAgentUID := owner.GetLocal() || differs(OwnersKey)
+	hasOtherAgentUID := usesAgentUID && mayHaveOtherAgentUID
 	return slices.ContainsFunc(c.Volumes, func(name string) bool {
 		x, y := volumeIn(a.GetContent(), name), volumeIn(b.GetContent(), name)
 		if !x.Shared || x.Storage != y.Storage {
 			return false
 		}
-		return x.Daemon != y.Daemon || differs(ProjectPrefix+c.Project) || usesAgentUID && (owner.GetLocal() || differs(OwnersKey))
+		return x.Daemon != y.Daemon || differs(ProjectPrefix+c.Project) || hasOtherAgentUID
 	})
 }

@@ -133,7 +133,8 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 		}
 	}
 	if why := fit.AmbiguousVolumes(alike, visitedDown, work); why.Reason != "" {
-		c.visits, c.later = nil, false
+		c.visits = nil
+		c.later = false
 		c.unlike = slices.Insert(c.unlike, 0, why)
 	}
 	// A waiting command reports the first of these.

@@ -201,7 +201,8 @@ func (v *Visits) Recall(ctx context.Context, ws *raftlogv1.Workspace, ifIdle boo
 	defer cancel()
 	home := func() bool { return v.store.Read().Workspace(ws.GetId()).GetVisitHome() == "" }
 	v.queue.mu.await(limit, func() bool {
-		stuck := s.use != nil && v.visitor.anchor(ws, s) != "" || v.links.Open(ws.GetVisitHome()) == nil || lacksRoom(s.failure(ws.GetVisitHome()))
+		busy := s.use != nil && v.visitor.anchor(ws, s) != ""
+		stuck := busy || v.links.Open(ws.GetVisitHome()) == nil || lacksRoom(s.failure(ws.GetVisitHome()))
 		return home() || ifIdle && stuck
 	})
 	if home() {
