@@ -57,6 +57,10 @@ func (r linkedRules) Names(file string) bool {
 	return slices.ContainsFunc(r.targetNames(file), r.rules.Names)
 }
 
+func (r linkedRules) MayName(file string) bool {
+	return slices.ContainsFunc(r.targetNames(file), r.rules.MayName)
+}
+
 func (r linkedRules) Match(file string) bool {
 	hasUnlistedNames := len(r.links.names(file)) == maxNames
 	return hasUnlistedNames || slices.ContainsFunc(r.targetNames(file), r.rules.Match)

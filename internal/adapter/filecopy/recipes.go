@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -18,6 +19,7 @@ func (t *timing) followRecipes() {
 	if !t.hasBuildFiles {
 		return
 	}
+	t.alignPossibleDirectoryTargets()
 	changes := t.arrivingChanges()
 	targets := t.targetsNewerAtDest()
 	if len(targets) == 0 {
@@ -35,12 +37,15 @@ func (t *timing) followRecipes() {
 	outdatedAtSource := t.project.targets.NewerPrerequisites(atSource, t.sourceTimes())
 	mayBeOutdated := t.mayBeOutdated(atSource)
 	hasPrerequisites := t.mayBeOutdated(withoutTimes(current))
+	for file := range t.project.targets.NewerPrerequisites(withoutTimes(current), t.survey().sources) { // also ignored ones, and those above
+		hasPrerequisites[file] = true
+	}
 	var missed []*step
 	for file, s := range current {
 		isEqual := s.from != nil && s.from.version().same(s.to.version())
 		isOutdated := !outdatedByCopy[file].IsZero() && !outdatedAtSource[file].IsZero()
 		switch {
-		case s.to.isDir() && t.source.top.at(s.path).isDir() && !hasPrerequisites[file]: // make would not rebuild it after rsync either
+		case s.to.isDir() && t.source.top.at(s.path).isDir() && !hasPrerequisites[file] && !t.survey().unseen: // make would not rebuild it after rsync either
 		case isEqual && isOutdated:
 			s.time = s.from.modified
 		case len(changes) == 0 && t.listsAsSkipped(s.path):
@@ -53,6 +58,19 @@ func (t *timing) followRecipes() {
 		cause += ", or read " + firstNames(changes) + " without a rule that says so"
 	}
 	t.warn(cause+", run make -B at the destination for these outputs", missed)
+}
+
+// alignPossibleDirectoryTargets gives the source's time to each equal directory that may be a target with a computed name, as rsync does.
+// A failed recipe may have changed its time.
+func (t *timing) alignPossibleDirectoryTargets() {
+	own := sync.OnceValue(t.project.ownChanges)
+	for _, s := range t.shared {
+		file := path.Join(t.project.synced, s.path)
+		mayBeTarget := s.to.isDir() && !t.project.targets.Names(file) && t.project.targets.MayName(file)
+		if mayBeTarget && !t.rewritten[s.path] && s.isNewerAtDest() && own().times[file].IsZero() && !t.listsAsSkipped(s.path) {
+			s.time = s.from.modified
+		}
+	}
 }
 
 // targetsNewerAtDest returns the kept and the equal targets that the destination has written last, by their paths in the project.
@@ -87,7 +105,7 @@ func (t *timing) targetsNewerAtDest() map[string]*step {
 
 // listsAsSkipped reports whether the sync's report names an entry, or one below it.
 func (t *timing) listsAsSkipped(entry string) bool {
-	return slices.ContainsFunc(t.report.Edited, func(at string) bool { return at == entry || strings.HasPrefix(at, entry+"/") })
+	return slices.ContainsFunc(t.report.Edited, func(at string) bool { return entry == "." || at == entry || strings.HasPrefix(at, entry+"/") })
 }
 
 // directoryTarget returns the nearest target above a kept file. It returns nil if there is none, or the file is equal on both sides.

@@ -17,6 +17,8 @@ type destTimes struct {
 	newestInput time.Time
 	// outputs has the times of those that a rule builds, by their paths in the project.
 	outputs map[string]time.Time
+	// sources has the times of those that a rule may need, likewise.
+	sources changedEntries
 	// unseen is set if a rule may have a prerequisite whose time is unknown, such as one outside the project.
 	unseen bool
 	// unseenOutputs is set if a rule may have such a target, so that newestOutput may be too early.
@@ -44,6 +46,7 @@ func (pr *project) survey(ctx context.Context) destTimes {
 	p := pr.planner
 	found := destTimes{unseen: pr.targets.NeedsOutside() || pr.targets.NeedsUnknown(), outputs: map[string]time.Time{}}
 	found.unseenOutputs = pr.targets.NamesOutside()
+	found.sources = newChangedEntries()
 	s := destSurvey{project: pr, found: &found, replaced: map[string]bool{}, tree: p.dest, base: pr.synced}
 	for _, c := range slices.Concat(p.copies, p.deletions) {
 		s.replaced[path.Join(pr.synced, c.path)] = true
@@ -127,6 +130,7 @@ func (s destSurvey) add(file string, n *node) {
 	mayBeNeededFile := !n.isDir() && s.targets.MayNeed(file)
 	if mayBeNeededFile || s.targets.Needs(file) {
 		s.found.newestSource = later(s.found.newestSource, n.modified)
+		s.found.sources.add(file, n.modified)
 	}
 	mayBeInputFile := !n.isDir() && !s.targets.IsFinal(file)
 	isInput := s.targets.Needs(file) && s.targets.MayBeInput(file)

@@ -204,6 +204,9 @@ func (t *Targets) Names(file string) bool {
 	return suffix == ".o" || slices.ContainsFunc(builtIn[suffix], func(source string) bool { return t.tree.Has(stem + source) })
 }
 
+// MayName is Names with the targets that only make could compute.
+func (t *Targets) MayName(file string) bool { return t.Names(file) || topmost(file, t.vague) != "" }
+
 // NamesBelow reports whether a rule has a target whose path starts with a directory.
 func (t *Targets) NamesBelow(dir string) bool { return t.named.dirs[dir] }
 
