@@ -5,7 +5,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -50,7 +49,7 @@ func (t *timing) followRecipes() {
 			s.time = s.from.modified
 		case len(changes) == 0 && t.listsAsSkipped(s.path):
 		case !isEqual, mayBeOutdated[file], t.survey().hasSourceAfter(s.from.modified):
-			missed = append(missed, s)
+			missed = append(missed, t.forWarning(s))
 		}
 	}
 	cause := "if their recipes have failed"
@@ -60,17 +59,30 @@ func (t *timing) followRecipes() {
 	t.warn(cause+", run make -B at the destination for these outputs", missed)
 }
 
-// alignPossibleDirectoryTargets gives the source's time to each equal directory that may be a target with a computed name, as rsync does.
-// A failed recipe may have changed its time.
+// alignPossibleDirectoryTargets gives the source's time to each directory that may be a target with a computed name, as rsync does.
+// A failed recipe may have changed its time. It only warns of one that a rule needs, whose time may stand for the destination's own files.
 func (t *timing) alignPossibleDirectoryTargets() {
-	own := sync.OnceValue(t.project.ownChanges)
+	var needed []*step
 	for _, s := range t.shared {
 		file := path.Join(t.project.synced, s.path)
 		mayBeTarget := s.to.isDir() && !t.project.targets.Names(file) && t.project.targets.MayName(file)
-		if mayBeTarget && !t.rewritten[s.path] && s.isNewerAtDest() && own().times[file].IsZero() && !t.listsAsSkipped(s.path) {
+		switch {
+		case !mayBeTarget || !s.isNewerAtDest() || t.listsAsSkipped(s.path):
+		case t.project.needs(s.path):
+			needed = append(needed, t.forWarning(s))
+		default:
 			s.time = s.from.modified
 		}
 	}
+	t.warn("if a failed recipe builds one of these directories, run make -B at the destination", needed)
+}
+
+// forWarning returns a step that warn names even if it is a directory.
+func (t *timing) forWarning(s *step) *step {
+	if s.path == "." {
+		return &step{path: t.project.synced}
+	}
+	return &step{path: s.path}
 }
 
 // targetsNewerAtDest returns the kept and the equal targets that the destination has written last, by their paths in the project.
