@@ -18,7 +18,7 @@ func (t *timing) followRecipes() {
 	if !t.hasBuildFiles {
 		return
 	}
-	t.alignPossibleDirectoryTargets()
+	t.followComputedTargets()
 	changes := t.arrivingChanges()
 	targets := t.targetsNewerAtDest()
 	if len(targets) == 0 {
@@ -59,22 +59,26 @@ func (t *timing) followRecipes() {
 	t.warn(cause+", run make -B at the destination for these outputs", missed)
 }
 
-// alignPossibleDirectoryTargets gives the source's time to each directory that may be a target with a computed name, as rsync does.
-// A failed recipe may have changed its time. It only warns of one that a rule needs, whose time may stand for the destination's own files.
-func (t *timing) alignPossibleDirectoryTargets() {
-	var needed []*step
+// followComputedTargets handles the directories and equal files that are newer at the destination, and may be targets with a
+// computed name. A failed recipe may have changed their times. A directory that no rule may need gets the source's time, as with
+// rsync. The others only get a warning, because an older time could hide a prerequisite's change.
+func (t *timing) followComputedTargets() {
+	var unsure []*step
 	for _, s := range t.shared {
 		file := path.Join(t.project.synced, s.path)
-		mayBeTarget := s.to.isDir() && !t.project.targets.Names(file) && t.project.targets.MayName(file)
+		mayBeTarget := s.to != nil && !t.project.targets.Names(file) && t.project.targets.MayName(file)
+		if !mayBeTarget || !s.isNewerAtDest() || t.listsAsSkipped(s.path) {
+			continue
+		}
+		wasRenewed := t.record.shared(s.path).Renewed == s.to.modified.UnixNano()
 		switch {
-		case !mayBeTarget || !s.isNewerAtDest() || t.listsAsSkipped(s.path):
-		case t.project.needs(s.path):
-			needed = append(needed, t.forWarning(s))
-		default:
+		case s.to.isDir() && !t.project.mayNeed(s.path):
 			s.time = s.from.modified
+		case !wasRenewed && s.time.After(s.from.modified):
+			unsure = append(unsure, t.forWarning(s))
 		}
 	}
-	t.warn("if a failed recipe builds one of these directories, run make -B at the destination", needed)
+	t.warn("only make can compute some targets; if one of these is such a target and its recipe has failed or changed, run make -B at the destination", unsure)
 }
 
 // forWarning returns a step that warn names even if it is a directory.

@@ -204,8 +204,11 @@ func (t *Targets) Names(file string) bool {
 	return suffix == ".o" || slices.ContainsFunc(builtIn[suffix], func(source string) bool { return t.tree.Has(stem + source) })
 }
 
-// MayName is Names with the targets that only make could compute.
-func (t *Targets) MayName(file string) bool { return t.Names(file) || topmost(file, t.vague) != "" }
+// MayName is Names with the targets that only make could compute. It is false in a tree without a readable Makefile.
+func (t *Targets) MayName(file string) bool {
+	mayBeComputed := len(t.parsed) > 0 && topmost(file, t.vague) != ""
+	return mayBeComputed || t.Names(file)
+}
 
 // NamesBelow reports whether a rule has a target whose path starts with a directory.
 func (t *Targets) NamesBelow(dir string) bool { return t.named.dirs[dir] }
