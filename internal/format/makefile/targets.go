@@ -204,9 +204,9 @@ func (t *Targets) Names(file string) bool {
 	return suffix == ".o" || slices.ContainsFunc(builtIn[suffix], func(source string) bool { return t.tree.Has(stem + source) })
 }
 
-// MayName is Names with the targets that only make could compute. It is false in a tree without a readable Makefile.
+// MayName is Names with the targets that only make could compute. It is false in a tree without a Makefile.
 func (t *Targets) MayName(file string) bool {
-	mayBeComputed := len(t.parsed) > 0 && topmost(file, t.vague) != ""
+	mayBeComputed := len(t.makeDirs) > 0 && topmost(file, t.vague) != ""
 	return mayBeComputed || t.Names(file)
 }
 
