@@ -18,7 +18,7 @@ func (t *timing) followRecipes() {
 	if !t.hasBuildFiles {
 		return
 	}
-	t.followComputedTargets()
+	t.followUnnamedTargets()
 	changes := t.arrivingChanges()
 	targets := t.targetsNewerAtDest()
 	if len(targets) == 0 {
@@ -57,28 +57,6 @@ func (t *timing) followRecipes() {
 		cause += ", or read " + firstNames(changes) + " without a rule that says so"
 	}
 	t.warn(cause+", run make -B at the destination for these outputs", missed)
-}
-
-// followComputedTargets handles the directories and equal files that are newer at the destination, and may be targets with a
-// computed name. A failed recipe may have changed their times. A directory that no rule may need gets the source's time, as with
-// rsync. The others only get a warning, because an older time could hide a prerequisite's change.
-func (t *timing) followComputedTargets() {
-	var unsure []*step
-	for _, s := range t.shared {
-		file := path.Join(t.project.synced, s.path)
-		mayBeTarget := s.to != nil && !t.project.targets.Names(file) && t.project.targets.MayName(file)
-		if !mayBeTarget || !s.isNewerAtDest() || t.listsAsSkipped(s.path) {
-			continue
-		}
-		wasRenewed := t.record.shared(s.path).Renewed == s.to.modified.UnixNano()
-		switch {
-		case s.to.isDir() && !t.project.mayNeed(s.path):
-			s.time = s.from.modified
-		case !wasRenewed && s.time.After(s.from.modified):
-			unsure = append(unsure, t.forWarning(s))
-		}
-	}
-	t.warn("only make can compute some targets; if one of these is such a target and its recipe has failed or changed, run make -B at the destination", unsure)
 }
 
 // forWarning returns a step that warn names even if it is a directory.
