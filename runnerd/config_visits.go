@@ -8,6 +8,8 @@ const (
 	travels keyClass = iota + 1
 	// mustEqual: a command that can observe the key visits only a runner where it has the same content.
 	mustEqual
+	// atLeast: all of a runner's commands share the amount, so a command visits only a runner that has as much as its home.
+	atLeast
 	// admits: the key decides only whether a runner takes a command, and when. One that it takes cannot observe the key.
 	admits
 	// unobserved: commands in workspaces cannot observe the key.
@@ -29,6 +31,7 @@ var keyClasses = classify(map[keyClass][]string{
 		"volumes.NAME.shared_id", "volumes.NAME.writable",
 		"allow_secret_paths", "forward_idle", "limits.project_quota",
 		"network.policies.NAME.allow", "network.policies.NAME.public", "network.policies.NAME.host", "network.policies.NAME.proxy_only_commands",
+		"network.policies.NAME.shared_id",
 		"network.policies.NAME.max_connections", "network.policies.NAME.max_bytes_down", "network.policies.NAME.max_bytes_up",
 		"network.policies.NAME.idle_timeout", "network.policies.NAME.max_duration", "network.policies.NAME.headers", "network.policies.NAME.secrets",
 		"network.upstream_proxy.url", "network.upstream_proxy.no_proxy", "network.deny_addresses", "network.nat64_prefixes", "network.without_namespaces",
@@ -42,12 +45,13 @@ var keyClasses = classify(map[keyClass][]string{
 		"environments.timeout", "environments.per_agent", "environments.keep_revisions",
 		"environments.limits.cpus", "environments.limits.memory", "environments.limits.bytes", "environments.limits.entries",
 		"npu.ascend.driver", "npu.ascend.toolkit", "npu.ascend.mounts", "npu.ascend.set_env", "npu.ascend.renumber_nodes",
-		"npu.nvidia.libraries", "npu.nvidia.mounts", "npu.cdi.ignore_hooks", "npu.workloads", "npu.assets",
+		"npu.nvidia.libraries", "npu.nvidia.mounts", "npu.cdi.ignore_hooks", "npu.workloads", "npu.assets", "npu.assets_shared_id",
 	},
+	atLeast: {"store.disk_limit", "network.max_connections"},
 	admits: {
 		"labels", "storage_only", "slots", "max_grace", "limits.workspace_queue", "environments.queue", "sandbox.require_tier", "volumes.NAME.projects",
 		"resources.cpus", "resources.memory", "resources.memory_reserve", "resources.max_cpus", "resources.max_memory", "resources.max_shm", "resources.lend_slots",
-		"store.max_bytes", "store.max_objects", "store.min_free", "store.min_free_inodes", "store.min_free_percent", "store.disk_limit",
+		"store.max_bytes", "store.max_objects", "store.min_free", "store.min_free_inodes", "store.min_free_percent",
 		// These select the chips, which a visit does change.
 		"npu.drivers", "npu.only", "npu.fake", "npu.fake_state", "npu.cdi.dirs", "npu.cdi.kinds", "npu.ascend.topology.", "npu.health.", "npu.fault_codes",
 		"npu.weights", "npu.per_agent", "npu.reserve_after",
@@ -59,7 +63,7 @@ var keyClasses = classify(map[keyClass][]string{
 		"instances.", "binds.", "tools.", "keep_logs", "keep_executions",
 		"images.layer", "images.sharing", "images.ids", "images.first_id", "images.id_count",
 		// These say how a host provides something, not what it provides.
-		"volumes.NAME.path", "volumes.NAME.description", "network.policies.NAME.interface", "network.max_connections",
+		"volumes.NAME.path", "volumes.NAME.description", "network.policies.NAME.interface",
 		"network.upstream_proxy.auth_file", "network.upstream_proxy.accept_unchecked_addresses", "resources.enforce_memory",
 		"sandbox.bwrap", "sandbox.shim", "sandbox.containerd.address", "sandbox.containerd.namespace", "sandbox.containerd.snapshotter",
 		"sandbox.containerd.hosts_dir", "sandbox.containerd.auth_file",

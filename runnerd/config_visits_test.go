@@ -111,7 +111,7 @@ func TestTheReportFollowsTheClassOfEachKey(t *testing.T) {
 		after := report(key)
 		class, _ := classOf(key)
 		travelled := !proto.Equal(before.Command, after.Command) || !proto.Equal(before.Workspace, after.Workspace)
-		if travelled != (class == travels) {
+		if travelled != (class == travels || class == atLeast) {
 			t.Errorf("%s has the class %d, and its change travels: %t", key, class, travelled)
 		}
 		if compared := !maps.Equal(before.Content, after.Content); compared != (class == mustEqual) {

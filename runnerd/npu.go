@@ -40,6 +40,9 @@ type NPU struct {
 	Workloads string `yaml:"workloads"`
 	// Host paths of the assets that manifests use, by name.
 	Assets map[string]string `yaml:"assets"`
+	// Any text that names the assets' storage or version. Runners with the same text declare that their assets of one path are equal, so jobs
+	// may visit them. Empty keeps a job on its workspace's runner, unless its manifest pins every asset.
+	AssetsSharedID string `yaml:"assets_shared_id"`
 	// Fair-share weights by agent name. Other agents have weight 1.
 	Weights map[string]float64 `yaml:"weights"`
 	// Maximum number of devices that an agent and its children hold concurrently. 0 means unlimited.

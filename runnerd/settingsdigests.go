@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"net/netip"
 	"os"
 	"reflect"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"skerry.internal/internal/api/visit"
 	"skerry.internal/npu/manifest"
 	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/egress"
 )
 
 // contentDigests returns the digests of the keys that must be equal, without those that have their defaults.
@@ -28,6 +30,9 @@ func (c Config) contentDigests(host hostFacts) map[string]string {
 	}
 	for name, policy := range c.Network.Policies {
 		digests[visit.PolicyPrefix+name] = c.policyDigest(policy)
+		if policy.reachesOwnHost() {
+			digests[visit.OwnServersPrefix+name] = c.placeDigest(policy.SharedID)
+		}
 	}
 	// The commands of a daemon that is not root have its user and groups.
 	groups, _ := os.Getgroups() // it cannot fail on Linux
@@ -36,24 +41,44 @@ func (c Config) contentDigests(host hostFacts) map[string]string {
 	}
 	daemon := digestOf([]any{os.Geteuid(), os.Getegid(), sorted(groups)})
 	for name, v := range c.Volumes {
-		reported := visit.Volume{Storage: digestOf(v.SharedID), Daemon: daemon, Shared: v.SharedID != "", Writable: v.Writable}
-		if !reported.Shared {
-			reported.Storage = digestOf([]string{"only on", c.Name})
-		}
+		reported := visit.Volume{Storage: c.placeDigest(v.SharedID), Daemon: daemon, Shared: v.SharedID != "", Writable: v.Writable}
 		digests[visit.VolumePrefix+name] = reported.Content()
 	}
 	for name, account := range host.accounts {
 		account.Groups = sorted(account.Groups)
 		digests[visit.ProjectPrefix+name] = digestOf(account)
 	}
-	for id, digest := range host.workloads {
-		digests[visit.WorkloadPrefix+id] = digest
+	for _, w := range host.workloads {
+		digests[visit.WorkloadPrefix+w.ID] = c.workloadDigest(*w)
+		if slices.ContainsFunc(w.Assets, isUnpinned) {
+			digests[visit.OwnAssetsPrefix+w.ID] = c.placeDigest(c.NPU.AssetsSharedID)
+		}
 	}
 	for setting, value := range host.inherited {
 		digests[visit.InheritedPrefix+setting] = value
 	}
 	return digests
 }
+
+// placeDigest stands for something of the host that Skerry cannot compare. No other runner has it, unless an admin has declared it shared.
+func (c Config) placeDigest(sharedID string) string {
+	if sharedID == "" {
+		return digestOf([]string{"only on", c.Name})
+	}
+	return digestOf(sharedID)
+}
+
+// reachesOwnHost reports whether the policy allows an address that is another server on each runner.
+func (p NetworkPolicy) reachesOwnHost() bool {
+	return p.Host || slices.ContainsFunc(p.Allow, func(text string) bool {
+		rule, _ := egress.ParseAllowRule(text) // the configuration is valid
+		target, err := netip.ParseAddrPort(rule.String())
+		address := target.Addr().Unmap()
+		return err == nil && (address.IsLoopback() || address.IsUnspecified() || address.IsLinkLocalUnicast())
+	})
+}
+
+func isUnpinned(a manifest.Asset) bool { return a.Host != "" && a.SHA256 == "" }
 
 // effective replaces each value that a daemon only chooses from, or resolves, with its result.
 func (c Config) effective(host hostFacts) Config {
@@ -67,6 +92,7 @@ func (c Config) effective(host hostFacts) Config {
 	c.AgentUIDs = UIDs{}
 	c.NPU.Workloads = ""
 	c.NPU.Assets = nil
+	c.NPU.AssetsSharedID = ""
 	return c
 }
 
@@ -115,6 +141,7 @@ func eachKey(prefix string, section reflect.Value, fn func(key string, value ref
 // policyDigest takes the content of each file that the policy names, instead of its path.
 func (c Config) policyDigest(p NetworkPolicy) string {
 	p.Interface = ""
+	p.SharedID = ""
 	p.Allow = sorted(p.Allow)
 	p.Headers = append([]AddedHeader(nil), p.Headers...)
 	for i := range p.Headers {
@@ -149,21 +176,16 @@ func (c Config) fileDigest(path string, used func([]byte) []byte) string {
 	return digestOf(used(data))
 }
 
-// workloadDigests compares an asset by its pinned digest, or else by its path.
-func (c Config) workloadDigests(workloads []*manifest.Workload) map[string]string {
-	digests := map[string]string{}
-	for _, loaded := range workloads {
-		w := *loaded
-		w.Source = ""
-		w.Assets = slices.Clone(w.Assets)
-		for i, asset := range w.Assets {
-			if asset.SHA256 != "" && asset.Host != "" {
-				w.Assets[i].Host = "pinned"
-			}
+// workloadDigest covers an asset's pinned digest, or else its path.
+func (c Config) workloadDigest(w manifest.Workload) string {
+	w.Source = ""
+	w.Assets = slices.Clone(w.Assets)
+	for i, asset := range w.Assets {
+		if asset.SHA256 != "" && asset.Host != "" {
+			w.Assets[i].Host = "pinned"
 		}
-		digests[w.ID] = digestOf([]any{w, c.policyDigest(c.Network.Policies[w.Nodes.Network])})
 	}
-	return digests
+	return digestOf([]any{w, c.policyDigest(c.Network.Policies[w.Nodes.Network])})
 }
 
 func digestOf(value any) string {

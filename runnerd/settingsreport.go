@@ -9,10 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"skerry.internal/npu/manifest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/exec/launch"
 	"skerry.internal/runnerd/internal/host/hostlimits"
 	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/egress"
 )
 
 // hostFacts are the results of a daemon's start that commands can observe besides its Config.
@@ -21,8 +23,8 @@ type hostFacts struct {
 	// networkFallback is set on a host without network namespaces.
 	networkFallback string
 	accounts        launch.Accounts
-	// workloads has the digests of the available workloads, by ID.
-	workloads map[string]string
+	// workloads are those that are available.
+	workloads []*manifest.Workload
 	// memory is the total of all sandboxes.
 	memory int64
 	// inherited is the result of inheritedState.
@@ -57,7 +59,7 @@ func (d *Daemon) hostFacts() hostFacts {
 	facts := hostFacts{backend: d.exec.Launcher.Backend(), networkFallback: d.host.NetworkFallback(), accounts: d.host.Accounts, memory: total.Memory}
 	facts.inherited = inheritedState(facts.backend, ownLimit)
 	if d.device.Workloads != nil {
-		facts.workloads = d.settings.Load().workloadDigests(d.device.Workloads.Catalogue().Workloads())
+		facts.workloads = d.device.Workloads.Catalogue().Workloads()
 	}
 	return facts
 }
@@ -86,6 +88,8 @@ func (c Config) commandSettings(host hostFacts) *skerryv1.CommandSettings {
 		ShmBytes:       cmp.Or(base.ShmBytes, sandbox.DefaultShmBytes),
 		LogHead:        int64(c.Limits.LogHead),
 		LogTail:        int64(c.Limits.LogTail),
+		DiskLimit:      int64(c.Store.DiskLimit),
+		MaxConnections: c.Network.connections(),
 	}
 	if os.Geteuid() != 0 {
 		s.Owner = &skerryv1.HostOwner{Uid: uint32(os.Geteuid())}
@@ -97,11 +101,14 @@ func (c Config) commandSettings(host hostFacts) *skerryv1.CommandSettings {
 func (c Config) commandMaximums(host hostFacts) *skerryv1.CommandMaximums {
 	l, r := c.Limits, c.Resources
 	most := &skerryv1.CommandMaximums{
-		Timeout:   durationpb.New(c.MaxTimeout.D()),
-		Grace:     durationpb.New(max(c.Grace, c.MaxGrace).D()),
-		ShmBytes:  max(cmp.Or(int64(l.ShmBytes), sandbox.DefaultShmBytes), cmp.Or(int64(r.MaxShm), int64(r.MaxMemory), int64(l.Memory), host.memory)),
-		OpenFiles: hostlimits.Hard(unix.RLIMIT_NOFILE),
-		FileBytes: hostlimits.Hard(unix.RLIMIT_FSIZE),
+		Timeout:        durationpb.New(c.MaxTimeout.D()),
+		Grace:          durationpb.New(max(c.Grace, c.MaxGrace).D()),
+		ShmBytes:       max(cmp.Or(int64(l.ShmBytes), sandbox.DefaultShmBytes), cmp.Or(int64(r.MaxShm), int64(r.MaxMemory), int64(l.Memory), host.memory)),
+		OpenFiles:      hostlimits.Hard(unix.RLIMIT_NOFILE),
+		FileBytes:      hostlimits.Hard(unix.RLIMIT_FSIZE),
+		RequestedGrace: durationpb.New(c.MaxGrace.D()),
+		DiskLimit:      int64(c.Store.DiskLimit),
+		MaxConnections: c.Network.connections(),
 	}
 	if l.CPUs > 0 {
 		most.Cpus = max(l.CPUs, r.MaxCPUs)
@@ -110,6 +117,10 @@ func (c Config) commandMaximums(host hostFacts) *skerryv1.CommandMaximums {
 		most.Memory = int64(max(l.Memory, r.MaxMemory))
 	}
 	return most
+}
+
+func (n Network) connections() int64 {
+	return int64(cmp.Or(n.MaxConnections, egress.DefaultMaxConnections))
 }
 
 // lowerLimit takes 0 for unlimited.

@@ -88,6 +88,11 @@ func (p processor) setRunnerState(cmd *raftlogv1.Command, op *raftlogv1.SetRunne
 		runner.Chips = new(op.GetChips())
 		p.put(tableRunners, runner)
 	}
+	if op.GetVolumes() != nil {
+		runner = proto.CloneOf(runner)
+		runner.Volumes = proto.CloneOf(op.GetVolumes())
+		p.put(tableRunners, runner)
+	}
 	return &raftlogv1.Answer{Result: &raftlogv1.Answer_Runner{Runner: runner}}
 }
 

@@ -129,7 +129,7 @@ func describesDownRunner(op *raftlogv1.SetRunnerState) bool {
 		return h.GetGroupsKnown() || len(h.GetGroupHashes()) > 0
 	})
 	hasChips := op != nil && op.Chips != nil
-	return hasGroups || hasChips
+	return hasGroups || hasChips || op.GetVolumes() != nil
 }
 
 // DescribesDownRunners reports whether the cluster has downRunnerVersion.

@@ -2,6 +2,7 @@ package devices
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,6 +50,9 @@ func TestTheChipTimeOfAVisitIsCounted(t *testing.T) {
 
 	s.Crash("r3")
 	wantLeases("", 2)
+	if missing := devtest.Succeed(t, ann.NPU.GetDeviceUsage, &skerryv1.GetDeviceUsageRequest{}).UnreachableRunners; !slices.Equal(missing, []string{"r3"}) {
+		t.Errorf("the sums lack %v", missing)
+	}
 	s.Crash("r2")
 	devtest.Refuse(t, ann.NPU.GetDeviceUsage, &skerryv1.GetDeviceUsageRequest{}, problem.RunnerUnreachable, "name another runner")
 	wantLeases("r1", 1)

@@ -47,19 +47,31 @@ func TestAWritableVolumeIsNotSwappedForLackOfChips(t *testing.T) {
 
 func TestAVolumeThatTheHomeLacksMustBeUnambiguous(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "", chips(0, "site: x"), ownLab(t, 1, "site: x, node: two"), ownLab(t, 1, "site: x"))
+	s := newSite(t, "", chips(0, "site: x"), ownLab(t, 1, "site: x, chip: b, node: two"), ownLab(t, 2, "site: x, chip: b"))
 	ann := s.labAgent("ann")
 	ann.On(t, "r1", "true")
-	s.wantRefusal(ann, withLab(""), "volumes.lab.shared_id")
-	chosen := withLab("")
-	chosen.RunnerSelector = []string{"site=x"}
-	s.wantRefusal(ann, chosen, "volumes.lab.shared_id")
-	chosen.RunnerSelector = []string{"node=two"}
-	s.wantRun(ann, ann.Start(t, "ls /data/lab", chosen), "r2", "")
+	with := func(count uint32, selector string) *skerryv1.RunOptions {
+		return &skerryv1.RunOptions{Npu: count, Volumes: []string{"lab"}, RunnerSelector: strings.Fields(selector)}
+	}
+	wantAmbiguous := func() {
+		t.Helper()
+		for _, o := range []*skerryv1.RunOptions{with(1, ""), with(1, "site=x"), with(1, "chip=b"), with(2, "")} {
+			s.wantRefusal(ann, o, "volumes.lab.shared_id")
+		}
+	}
+	wantAmbiguous()
 
-	s.awaitHome(ann)
+	// The workspace has no copy on the runner that is down, and the new leader has never seen that runner.
 	s.Crash("r2")
-	s.wantRefusal(ann, withLab(""), "its volume lab may not be that of r2")
+	s.Head.Kill()
+	s.Head.Start()
+	s.Up("r1")
+	s.Up("r3")
+	wantAmbiguous()
+
+	s.Nodes["r2"].Start()
+	s.Up("r2")
+	s.wantRun(ann, ann.Start(t, "ls /data/lab", with(1, "node=two")), "r2", "")
 }
 
 func TestAMigrationGivesAWaitingCommandNoOtherVolume(t *testing.T) {

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"strings"
@@ -95,6 +96,9 @@ func (s *submitter) makeRank(ctx context.Context, req connect.AnyRequest, record
 	case *skerryv1.SubmitJobRequest:
 		request.Request = &skerryv1.HeldRequest_Job{Job: m}
 	}
+	if s.allocation == nil { // pilots have equal defaults, and refuse a named limit that passes their job's end
+		request = withTimeout(request, need.TimeoutS)
+	}
 	if l.Rank.Request, err = proto.Marshal(request); err != nil {
 		return err
 	}
@@ -103,4 +107,13 @@ func (s *submitter) makeRank(ctx context.Context, req connect.AnyRequest, record
 	}
 	l.Rank.Environment, err = s.encodeEnvironment(ctx, req.Header(), record.GetEnvironment())
 	return err
+}
+
+// withTimeout returns a copy of a command's request that names its time limit, so that no rank gets its own runner's default.
+func withTimeout(request *skerryv1.HeldRequest, seconds uint32) *skerryv1.HeldRequest {
+	request = proto.CloneOf(request)
+	if options := cmp.Or(request.GetShell().GetOptions(), request.GetCommand().GetOptions()); options != nil {
+		options.TimeoutS = seconds
+	}
+	return request
 }

@@ -82,6 +82,7 @@ func (s *submitter) applyHomeTerms(ctx context.Context, sub submission) error {
 	}
 	command := visit.Command{Project: l.Attachments.Project, Network: cmp.Or(l.Network, skerryv1.NetworkNone), Volumes: l.Attachments.Volumes,
 		Chips: l.Devices != nil, Image: l.Image != "", Timeout: l.Timeout, Grace: l.Grace, CPUs: l.Resources.CPUs, Memory: l.Resources.Memory, Shm: l.Resources.Shm}
+	command.Gang = l.Rank != nil && l.Rank.Size > 1
 	if l.Job != nil {
 		command.Workload = l.Devices.Workload
 	}

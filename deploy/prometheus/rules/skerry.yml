@@ -208,6 +208,13 @@ groups:
           summary: "Most {{ $labels.manager }} environment changes on {{ $labels.instance }} fail"
           description: At least five failed in the last hour, and fewer succeeded. A package source may be unreachable.
           runbook: docs/operate/alerts.md#skerryinstallsfail
+      - alert: SkerryUIDsRunOut
+        expr: min by (cluster) (skerry_runner_cluster_uids_left) < 500
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster has {{ $value }} UIDs left for new agents
+          description: After that, each runner chooses UIDs itself, and two agents can have the same one on a shared volume.
+          runbook: docs/operate/alerts.md#skerryuidsrunout
 
   - name: skerry-instances
     rules:

@@ -597,6 +597,22 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkerryDaemonRestarts"}', value: 1}
 
+  - name: the cluster's UIDs run out
+    interval: 1m
+    input_series:
+      - *scraped
+      - *leading
+      - {series: 'skerry_runner_cluster_uids_left{cluster="m", instance="r1", job="skerry-runner"}', values: '500x10 499x10'}
+      - {series: 'skerry_runner_cluster_uids_left{cluster="m", instance="r2", job="skerry-runner"}', values: '4000x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SkerryUIDsRunOut"}', value: 1}
+
   - name: a certificate is not renewed
     interval: 1m
     input_series:

@@ -5,7 +5,9 @@
 //
 //   - It travels with the command or with the workspace. The other runner applies it, unless that
 //     would pass one of its own maximums.
-//   - Its content must be equal on both runners, if the command can observe it.
+//   - Its content must be equal on both runners, if the command can observe it. What Skerry cannot compare,
+//     such as a volume or a server on the host, counts as equal only if an admin has declared that.
+//   - It is an amount that a runner's commands share. The other runner must have as much.
 //   - Commands cannot observe it.
 //
 // The leader calls Obstacle with the runners' reports to choose a runner. That runner calls it again

@@ -18,6 +18,9 @@ const (
 	VolumePrefix   = "volumes."
 	ProjectPrefix  = "projects."
 	WorkloadPrefix = "npu.workloads."
+	// OwnServersPrefix precedes a policy that reaches the runner's own host, and OwnAssetsPrefix a workload with an asset that is not pinned.
+	OwnServersPrefix = "own_servers."
+	OwnAssetsPrefix  = "own_assets."
 )
 
 // OwnersKey stands for the host users that a runner gives to agents without a project's user.
@@ -35,6 +38,8 @@ type Command struct {
 	Volumes  []string
 	Chips    bool
 	Image    bool
+	// Gang is set if it uses several nodes.
+	Gang bool
 
 	Timeout, Grace time.Duration
 	CPUs           float64
@@ -61,12 +66,20 @@ func (c Command) Obstacle(home *skerryv1.HomeTerms, there *skerryv1.SettingsRepo
 	return cmp.Or(c.unequalKeys(home, there.GetContent()), c.localOwner(home), c.passedMaximum(home.GetSettings(), there.GetMaximums()))
 }
 
-func (c Command) observes(key string, settings *skerryv1.CommandSettings) bool {
-	network := skerryv1.NetworkNone
-	if c.Workload == "" {
-		network = cmp.Or(c.Network, settings.GetDefaultNetwork(), skerryv1.NetworkNone)
+func (c Command) policy(settings *skerryv1.CommandSettings) string {
+	if c.Workload != "" {
+		return skerryv1.NetworkNone
 	}
+	return cmp.Or(c.Network, settings.GetDefaultNetwork(), skerryv1.NetworkNone)
+}
+
+func (c Command) observes(key string, settings *skerryv1.CommandSettings) bool {
+	network := c.policy(settings)
 	switch {
+	case strings.HasPrefix(key, OwnServersPrefix):
+		return key == OwnServersPrefix+network && !c.Gang
+	case strings.HasPrefix(key, OwnAssetsPrefix):
+		return key == OwnAssetsPrefix+c.Workload && !c.Gang
 	case strings.HasPrefix(key, PolicyPrefix):
 		return key == PolicyPrefix+network
 	case strings.HasPrefix(key, "network."):
@@ -101,14 +114,30 @@ func (c Command) unequalKeys(home *skerryv1.HomeTerms, there map[string]string) 
 			return OtherVolume(name, home.GetRunner())
 		}
 	}
-	if len(unequal) == 0 {
+	keys := slices.DeleteFunc(slices.Clone(unequal), func(key string) bool { return otherHost(key, home.GetRunner()) != "" })
+	switch {
+	case len(unequal) == 0:
 		return ""
+	case len(keys) == 0:
+		return otherHost(unequal[0], home.GetRunner())
 	}
 	if obstacle := otherInherited(unequal, home.GetRunner(), home.GetContent(), there); obstacle != "" {
 		return obstacle
 	}
-	keys := strings.Join(unequal[:min(len(unequal), named)], ", ")
-	return fmt.Sprintf("its configuration differs from that of %s; an admin can make these keys equal: %s", home.GetRunner(), keys)
+	return fmt.Sprintf("its configuration differs from that of %s; an admin can make these keys equal: %s",
+		home.GetRunner(), strings.Join(keys[:min(len(keys), named)], ", "))
+}
+
+// otherHost is the obstacle of a key that stands for a host's own servers or assets. It returns "" for other keys.
+func otherHost(key, home string) string {
+	if name, found := strings.CutPrefix(key, OwnServersPrefix); found {
+		return fmt.Sprintf("the network policy %s reaches its own host instead of %s; if their servers are interchangeable, "+
+			"an admin can give the runners the same network.policies.%[1]s.shared_id", name, home)
+	}
+	if id, found := strings.CutPrefix(key, OwnAssetsPrefix); found {
+		return fmt.Sprintf("its assets of workload %s may not be those of %s; an admin can pin them, or give the runners the same npu.assets_shared_id", id, home)
+	}
+	return ""
 }
 
 // OtherVolume is the obstacle of a volume that is not known to be the home's.
@@ -139,12 +168,13 @@ func OtherOwner(project, home string) string {
 // passedMaximum keeps a visitor within the runner's CommandMaximums.
 func (c Command) passedMaximum(s *skerryv1.CommandSettings, most *skerryv1.CommandMaximums) string {
 	timeout := cmp.Or(c.Timeout, s.GetDefaultTimeout().AsDuration())
-	grace := cmp.Or(c.Grace, s.GetGrace().AsDuration())
 	cpus, memory, shm := cmp.Or(c.CPUs, s.GetCpus()), cmp.Or(c.Memory, s.GetMemory()), cmp.Or(c.Shm, s.GetShmBytes())
 	switch {
 	case passes(timeout, most.GetTimeout().AsDuration()):
 		return tooLow("time limit", most.GetTimeout().AsDuration(), "set a shorter timeout, or an admin can raise its max_timeout")
-	case grace > most.GetGrace().AsDuration():
+	case c.Grace > most.GetRequestedGrace().AsDuration():
+		return tooLow("grace time", most.GetRequestedGrace().AsDuration(), "an admin can raise its max_grace")
+	case c.Grace == 0 && s.GetGrace().AsDuration() > most.GetGrace().AsDuration():
 		return tooLow("grace time", most.GetGrace().AsDuration(), "an admin can raise its max_grace")
 	case passes(cpus, most.GetCpus()):
 		return tooLow("CPU limit", most.GetCpus(), "request cpus, or an admin can raise its limits.cpus")
@@ -156,6 +186,10 @@ func (c Command) passedMaximum(s *skerryv1.CommandSettings, most *skerryv1.Comma
 		return tooLow("limit of open files", most.GetOpenFiles(), "an admin can raise its daemon's ulimit -Hn, or lower the home's limits.open_files")
 	case passes(s.GetFileBytes(), most.GetFileBytes()):
 		return tooLow("file size limit", resources.Size(most.GetFileBytes()), "an admin can raise its daemon's ulimit -Hf, or lower the home's limits.file_bytes")
+	case passes(s.GetDiskLimit(), most.GetDiskLimit()):
+		return tooLow("disk space at home", resources.Size(most.GetDiskLimit()), "an admin can raise its store.disk_limit")
+	case c.policy(s) != skerryv1.NetworkNone && passes(s.GetMaxConnections(), most.GetMaxConnections()):
+		return tooLow("limit of connections at home", most.GetMaxConnections(), "an admin can raise its network.max_connections")
 	}
 	return ""
 }

@@ -48,7 +48,8 @@ func TestADifferenceCountsOnlyIfTheCommandObservesIt(t *testing.T) {
 
 func TestAVisitorStaysWithinTheRunnersMaximums(t *testing.T) {
 	hour := durationpb.New(time.Hour)
-	there := &skerryv1.SettingsReport{Maximums: &skerryv1.CommandMaximums{Timeout: hour, Grace: hour, Cpus: 4, Memory: 100, ShmBytes: 100, OpenFiles: 100, FileBytes: 100}}
+	there := &skerryv1.SettingsReport{Maximums: &skerryv1.CommandMaximums{Timeout: hour, Grace: hour, Cpus: 4, Memory: 100, ShmBytes: 100, OpenFiles: 100, FileBytes: 100,
+		RequestedGrace: durationpb.New(time.Minute), DiskLimit: 100, MaxConnections: 100}}
 	for _, c := range []struct {
 		command Command
 		change  func(*skerryv1.CommandSettings)
@@ -59,6 +60,12 @@ func TestAVisitorStaysWithinTheRunnersMaximums(t *testing.T) {
 		{Command{}, func(s *skerryv1.CommandSettings) { s.DefaultTimeout = durationpb.New(2 * time.Hour) }, "max_timeout"},
 		{Command{Timeout: time.Minute}, func(s *skerryv1.CommandSettings) { s.DefaultTimeout = durationpb.New(2 * time.Hour) }, ""},
 		{Command{Grace: 2 * time.Hour}, func(*skerryv1.CommandSettings) {}, "max_grace"},
+		{Command{Grace: 2 * time.Minute}, func(*skerryv1.CommandSettings) {}, "max_grace"},
+		{Command{Grace: time.Minute}, func(s *skerryv1.CommandSettings) { s.Grace = durationpb.New(2 * time.Hour) }, ""},
+		{Command{}, func(s *skerryv1.CommandSettings) { s.Grace = durationpb.New(2 * time.Hour) }, "max_grace"},
+		{Command{}, func(s *skerryv1.CommandSettings) { s.DiskLimit = 0 }, "store.disk_limit"},
+		{Command{}, func(s *skerryv1.CommandSettings) { s.MaxConnections = 101 }, ""},
+		{Command{Network: "web"}, func(s *skerryv1.CommandSettings) { s.MaxConnections = 101 }, "network.max_connections"},
 		{Command{}, func(s *skerryv1.CommandSettings) { s.Cpus = 0 }, "limits.cpus"},
 		{Command{CPUs: 4}, func(s *skerryv1.CommandSettings) { s.Cpus = 0 }, ""},
 		{Command{}, func(s *skerryv1.CommandSettings) { s.Memory = 0 }, "limits.memory"},
@@ -68,7 +75,8 @@ func TestAVisitorStaysWithinTheRunnersMaximums(t *testing.T) {
 		{Command{}, func(s *skerryv1.CommandSettings) { s.FileBytes = 0 }, "limits.file_bytes"},
 		{Command{Volumes: []string{"sets"}, Project: "lab"}, func(s *skerryv1.CommandSettings) { s.Owner = &skerryv1.HostOwner{Local: true} }, "projects.lab.user"},
 	} {
-		settings := &skerryv1.CommandSettings{DefaultTimeout: hour, Grace: hour, Cpus: 4, Memory: 100, ShmBytes: 100, OpenFiles: 100, FileBytes: 100}
+		settings := &skerryv1.CommandSettings{DefaultTimeout: hour, Grace: hour, Cpus: 4, Memory: 100, ShmBytes: 100, OpenFiles: 100, FileBytes: 100,
+			DiskLimit: 100, MaxConnections: 100}
 		c.change(settings)
 		got := c.command.Obstacle(c.command.Terms("r1", settings, nil), there)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {

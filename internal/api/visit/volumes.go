@@ -1,6 +1,7 @@
 package visit
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -70,4 +71,11 @@ func (c Command) HasOtherUID(a, b *skerryv1.SettingsReport, owner *skerryv1.Host
 		}
 		return x.Daemon != y.Daemon || differs(ProjectPrefix+c.Project) || hasOtherAgentUID
 	})
+}
+
+// VolumeContent returns the entries of a report that OtherDisk reads.
+func VolumeContent(r *skerryv1.SettingsReport) map[string]string {
+	content := maps.Clone(r.GetContent())
+	maps.DeleteFunc(content, func(key, _ string) bool { return !strings.HasPrefix(key, VolumePrefix) })
+	return content
 }

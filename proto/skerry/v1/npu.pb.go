@@ -586,10 +586,12 @@ func (x *GetDeviceUsageRequest) GetTo() *timestamppb.Timestamp {
 }
 
 type GetDeviceUsageResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Usage         []*DeviceUsage         `protobuf:"bytes,1,rep,name=usage,proto3" json:"usage,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Usage []*DeviceUsage         `protobuf:"bytes,1,rep,name=usage,proto3" json:"usage,omitempty"`
+	// Runners that may have chips and are not connected. The sums lack their part.
+	UnreachableRunners []string `protobuf:"bytes,2,rep,name=unreachable_runners,json=unreachableRunners,proto3" json:"unreachable_runners,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *GetDeviceUsageResponse) Reset() {
@@ -625,6 +627,13 @@ func (*GetDeviceUsageResponse) Descriptor() ([]byte, []int) {
 func (x *GetDeviceUsageResponse) GetUsage() []*DeviceUsage {
 	if x != nil {
 		return x.Usage
+	}
+	return nil
+}
+
+func (x *GetDeviceUsageResponse) GetUnreachableRunners() []string {
+	if x != nil {
+		return x.UnreachableRunners
 	}
 	return nil
 }
@@ -1815,9 +1824,10 @@ const file_skerry_v1_npu_proto_rawDesc = "" +
 	"\x15GetDeviceUsageRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12.\n" +
 	"\x04from\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
-	"\x02to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\"F\n" +
+	"\x02to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\"w\n" +
 	"\x16GetDeviceUsageResponse\x12,\n" +
-	"\x05usage\x18\x01 \x03(\v2\x16.skerry.v1.DeviceUsageR\x05usage\"\x83\x01\n" +
+	"\x05usage\x18\x01 \x03(\v2\x16.skerry.v1.DeviceUsageR\x05usage\x12/\n" +
+	"\x13unreachable_runners\x18\x02 \x03(\tR\x12unreachableRunners\"\x83\x01\n" +
 	"\vDeviceUsage\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1f\n" +
 	"\vworkload_id\x18\x02 \x01(\tR\n" +

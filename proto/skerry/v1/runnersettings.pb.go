@@ -111,9 +111,12 @@ type CommandSettings struct {
 	LogHead        int64                  `protobuf:"varint,13,opt,name=log_head,json=logHead,proto3" json:"log_head,omitempty"`
 	LogTail        int64                  `protobuf:"varint,14,opt,name=log_tail,json=logTail,proto3" json:"log_tail,omitempty"`
 	// The home sets it when it accepts a command with volumes.
-	Owner         *HostOwner `protobuf:"bytes,15,opt,name=owner,proto3" json:"owner,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Owner *HostOwner `protobuf:"bytes,15,opt,name=owner,proto3" json:"owner,omitempty"`
+	// These two are shared by all of a runner's commands, and so are not applied. A visited runner must have as much.
+	DiskLimit      int64 `protobuf:"varint,16,opt,name=disk_limit,json=diskLimit,proto3" json:"disk_limit,omitempty"`
+	MaxConnections int64 `protobuf:"varint,17,opt,name=max_connections,json=maxConnections,proto3" json:"max_connections,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CommandSettings) Reset() {
@@ -251,6 +254,20 @@ func (x *CommandSettings) GetOwner() *HostOwner {
 	return nil
 }
 
+func (x *CommandSettings) GetDiskLimit() int64 {
+	if x != nil {
+		return x.DiskLimit
+	}
+	return 0
+}
+
+func (x *CommandSettings) GetMaxConnections() int64 {
+	if x != nil {
+		return x.MaxConnections
+	}
+	return 0
+}
+
 // HostOwner is the host user of a command.
 type HostOwner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -323,10 +340,15 @@ type CommandMaximums struct {
 	Memory   int64                  `protobuf:"varint,4,opt,name=memory,proto3" json:"memory,omitempty"`
 	ShmBytes int64                  `protobuf:"varint,5,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
 	// The hard limits of the daemon's process.
-	OpenFiles     int64 `protobuf:"varint,6,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
-	FileBytes     int64 `protobuf:"varint,7,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OpenFiles int64 `protobuf:"varint,6,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
+	FileBytes int64 `protobuf:"varint,7,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
+	// The most that a command can ask for. The runner's default grace can be longer.
+	RequestedGrace *durationpb.Duration `protobuf:"bytes,8,opt,name=requested_grace,json=requestedGrace,proto3" json:"requested_grace,omitempty"`
+	// store.disk_limit and network.max_connections.
+	DiskLimit      int64 `protobuf:"varint,9,opt,name=disk_limit,json=diskLimit,proto3" json:"disk_limit,omitempty"`
+	MaxConnections int64 `protobuf:"varint,10,opt,name=max_connections,json=maxConnections,proto3" json:"max_connections,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CommandMaximums) Reset() {
@@ -404,6 +426,27 @@ func (x *CommandMaximums) GetOpenFiles() int64 {
 func (x *CommandMaximums) GetFileBytes() int64 {
 	if x != nil {
 		return x.FileBytes
+	}
+	return 0
+}
+
+func (x *CommandMaximums) GetRequestedGrace() *durationpb.Duration {
+	if x != nil {
+		return x.RequestedGrace
+	}
+	return nil
+}
+
+func (x *CommandMaximums) GetDiskLimit() int64 {
+	if x != nil {
+		return x.DiskLimit
+	}
+	return 0
+}
+
+func (x *CommandMaximums) GetMaxConnections() int64 {
+	if x != nil {
+		return x.MaxConnections
 	}
 	return 0
 }
@@ -562,7 +605,7 @@ const file_skerry_v1_runnersettings_proto_rawDesc = "" +
 	"\acontent\x18\x04 \x03(\v2&.skerry.v1.SettingsReport.ContentEntryR\acontent\x1a:\n" +
 	"\fContentEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb2\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfa\x04\n" +
 	"\x0fCommandSettings\x12B\n" +
 	"\x0fdefault_timeout\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x0edefaultTimeout\x12:\n" +
 	"\vmax_timeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\n" +
@@ -582,11 +625,14 @@ const file_skerry_v1_runnersettings_proto_rawDesc = "" +
 	"\tshm_bytes\x18\f \x01(\x03R\bshmBytes\x12\x19\n" +
 	"\blog_head\x18\r \x01(\x03R\alogHead\x12\x19\n" +
 	"\blog_tail\x18\x0e \x01(\x03R\alogTail\x12*\n" +
-	"\x05owner\x18\x0f \x01(\v2\x14.skerry.v1.HostOwnerR\x05owner\"N\n" +
+	"\x05owner\x18\x0f \x01(\v2\x14.skerry.v1.HostOwnerR\x05owner\x12\x1d\n" +
+	"\n" +
+	"disk_limit\x18\x10 \x01(\x03R\tdiskLimit\x12'\n" +
+	"\x0fmax_connections\x18\x11 \x01(\x03R\x0emaxConnections\"N\n" +
 	"\tHostOwner\x12\x10\n" +
 	"\x03uid\x18\x01 \x01(\rR\x03uid\x12\x19\n" +
 	"\bof_agent\x18\x02 \x01(\bR\aofAgent\x12\x14\n" +
-	"\x05local\x18\x03 \x01(\bR\x05local\"\xfe\x01\n" +
+	"\x05local\x18\x03 \x01(\bR\x05local\"\x8a\x03\n" +
 	"\x0fCommandMaximums\x123\n" +
 	"\atimeout\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12/\n" +
 	"\x05grace\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05grace\x12\x12\n" +
@@ -596,7 +642,12 @@ const file_skerry_v1_runnersettings_proto_rawDesc = "" +
 	"\n" +
 	"open_files\x18\x06 \x01(\x03R\topenFiles\x12\x1d\n" +
 	"\n" +
-	"file_bytes\x18\a \x01(\x03R\tfileBytes\"\xb1\x01\n" +
+	"file_bytes\x18\a \x01(\x03R\tfileBytes\x12B\n" +
+	"\x0frequested_grace\x18\b \x01(\v2\x19.google.protobuf.DurationR\x0erequestedGrace\x12\x1d\n" +
+	"\n" +
+	"disk_limit\x18\t \x01(\x03R\tdiskLimit\x12'\n" +
+	"\x0fmax_connections\x18\n" +
+	" \x01(\x03R\x0emaxConnections\"\xb1\x01\n" +
 	"\x0fWorkspaceLimits\x12!\n" +
 	"\fupload_bytes\x18\x01 \x01(\x03R\vuploadBytes\x12'\n" +
 	"\x0fworkspace_bytes\x18\x02 \x01(\x03R\x0eworkspaceBytes\x12+\n" +
@@ -646,13 +697,14 @@ var file_skerry_v1_runnersettings_proto_depIdxs = []int32{
 	2,  // 7: skerry.v1.CommandSettings.owner:type_name -> skerry.v1.HostOwner
 	8,  // 8: skerry.v1.CommandMaximums.timeout:type_name -> google.protobuf.Duration
 	8,  // 9: skerry.v1.CommandMaximums.grace:type_name -> google.protobuf.Duration
-	1,  // 10: skerry.v1.HomeTerms.settings:type_name -> skerry.v1.CommandSettings
-	7,  // 11: skerry.v1.HomeTerms.content:type_name -> skerry.v1.HomeTerms.ContentEntry
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	8,  // 10: skerry.v1.CommandMaximums.requested_grace:type_name -> google.protobuf.Duration
+	1,  // 11: skerry.v1.HomeTerms.settings:type_name -> skerry.v1.CommandSettings
+	7,  // 12: skerry.v1.HomeTerms.content:type_name -> skerry.v1.HomeTerms.ContentEntry
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnersettings_proto_init() }

@@ -37,7 +37,8 @@ type Group struct {
 	// trust has the CAs of tls.ca_file while a runner without a certificate runs.
 	trust atomic.Pointer[tls.Config]
 	// token is that runner's.
-	token func() (string, error)
+	token    func() (string, error)
+	uidsLeft *uidsLeft
 
 	mu       sync.Mutex
 	attached bool
@@ -56,7 +57,8 @@ func (g *Group) Open(r host.Runner, c Config) (err error) {
 }
 
 func (g *Group) register(reg prometheus.Registerer) {
-	reg.MustRegister(identity.ExpiryMetric("runner", g.Identity.NotAfter),
+	g.uidsLeft = newUIDsLeft()
+	reg.MustRegister(identity.ExpiryMetric("runner", g.Identity.NotAfter), g.uidsLeft.gauge,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_attached", Help: "1 while the runner is connected to a coordinator and can receive work."},
 			func() float64 {
 				if g.Ready() {

@@ -38,6 +38,7 @@ func (g *Group) AssignUID(ctx context.Context, req *skerryv1.AssignUIDRequest) (
 			g.membership.runner.Log.Warn("the cluster has no UID for an agent, which may now share one with an agent of another runner", "agent", req.GetAgent(),
 				"remedy", "double agent_uids.count on every runner")
 		}
+		g.uidsLeft.observe(res)
 		return res, nil
 	case code == connect.CodeUnimplemented:
 		return nil, journal.ErrNoClusterUIDs

@@ -117,6 +117,7 @@ func npuUsage(a *app) *cobra.Command {
 			}
 			req.From = timestamppb.New(time.Now().Add(-last))
 			return call(cmd, a, c.NPU.GetDeviceUsage, req, func(res *skerryv1.GetDeviceUsageResponse) error {
+				defer a.warnUnreachable(res.UnreachableRunners)
 				rows := [][]string{{"AGENT", "WORKLOAD", "LEASES", "CHIP-HOURS"}}
 				for _, u := range res.Usage {
 					rows = append(rows, []string{u.Agent, display.OrDash(u.WorkloadId), fmt.Sprint(u.Leases), fmt.Sprintf("%.2f", u.DeviceSeconds/3600)})

@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/rpcerr"
+	"skerry.internal/coordinator/internal/fleet/links"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -38,6 +39,7 @@ func (s *NPUService) GetDeviceUsage(ctx context.Context, req *connect.Request[sk
 	if err != nil {
 		return nil, err
 	}
+	res := &skerryv1.GetDeviceUsageResponse{Usage: sumUsage(slices.Concat(pages...))}
 	// A large cluster always has a runner that is down, so only those that the agent is known to use fail the call.
 	for _, name := range missing {
 		if workspaceAt(view, caller.Subject, name) != nil && view.Pilot(name) == nil {
@@ -45,8 +47,11 @@ func (s *NPUService) GetDeviceUsage(ctx context.Context, req *connect.Request[sk
 			e.Remedy = "repeat the call when it is up again, or name another runner to get only its part"
 			return nil, e
 		}
+		if !links.LacksChips(view.Runner(name), nil, 1) {
+			res.UnreachableRunners = append(res.UnreachableRunners, name)
+		}
 	}
-	return connect.NewResponse(&skerryv1.GetDeviceUsageResponse{Usage: sumUsage(slices.Concat(pages...))}), nil
+	return connect.NewResponse(res), nil
 }
 
 // sumUsage returns one row for each agent and workload, in that order. It changes rows.

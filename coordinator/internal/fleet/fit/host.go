@@ -91,6 +91,7 @@ func CommandOf(h *skerryv1.Held) visit.Command {
 	c := visit.Command{Project: h.GetProject(), Network: h.GetNetwork(), Workload: h.GetWorkloadId(), Volumes: h.GetVolumes(),
 		Chips: h.GetNpus() > 0, Image: h.GetHasImage(), Timeout: time.Duration(h.GetTimeoutS()) * time.Second,
 		Grace: time.Duration(h.GetGraceS()) * time.Second, CPUs: h.GetCpus(), Shm: int64(min(h.GetShm(), math.MaxInt64))}
+	c.Gang = h.GetNodes() > 1
 	if h.GetRequestsMemory() {
 		c.Memory = int64(min(h.GetMemory(), math.MaxInt64))
 	}

@@ -31,11 +31,11 @@ var (
 	// Command decides whether a permanent runner that has reported could run a command if it were idle.
 	Command = List{hasLabels, hasTier, hasChips, hasWorkload, hasVolumes, hasPolicy, withinLimits(""), knowsOptions}
 	// LikeHome decides whether such a runner can give a command exactly what the runner of its workspace would.
-	LikeHome = List{sameArchitecture, sameTier, sameLabels, sameChips, sameSettings, enoughMemory}
+	LikeHome = List{sameArchitecture, sameTier, sameLabels, sameChips, sameSettings, enoughMemory, allowsChips}
 	// LikeOldHome replaces it if the home is too old to report its settings.
-	LikeOldHome = List{sameArchitecture, sameTier, sameDefaults, sameLabels, sameChips, withoutVolumes}
+	LikeOldHome = List{sameArchitecture, sameTier, sameDefaults, sameLabels, sameChips, withoutVolumes, allowsChips}
 	// InsteadOfHome replaces it if the home can never run the command. The other runner's settings then apply.
-	InsteadOfHome = List{sameArchitecture, sameTier, sameDefaults, sameLabels, sameChips, sameVolumes, hidesSecretPaths}
+	InsteadOfHome = List{sameArchitecture, sameTier, sameDefaults, sameLabels, sameChips, sameVolumes, hidesSecretPaths, allowsChips}
 	// Visit decides whether a runner takes visits now.
 	Visit = List{inScope, connected, executes, takesDirectWork, knowsVisits, notCordoned, notDraining, healthy}
 

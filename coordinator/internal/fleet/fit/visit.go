@@ -50,6 +50,13 @@ var (
 			return fmt.Sprintf("the command's memory limit is more than the %s that it has; request memory, or an admin can raise its resources.memory",
 				units.FormatSize(h.Capacity.GetMemory()))
 		}}
+	allowsChips = Check{Unlike,
+		func(h *Host, w *Work) bool {
+			return h.Scheduling.GetPerAgent() > 0 && h.Scheduling.GetPerAgent() < w.NPU
+		},
+		func(h *Host, _ *Work) string {
+			return fmt.Sprintf("it gives an agent at most %d chips; an admin can raise its npu.per_agent", h.Scheduling.GetPerAgent())
+		}}
 	hidesSecretPaths = Check{Unlike,
 		func(h *Host, w *Work) bool {
 			allows := func(h *Host) bool { return h.Scheduling.GetSettings().GetContent()[visit.SecretPathsKey] != "" }

@@ -1,45 +1,57 @@
 package fit
 
-import "skerry.internal/internal/api/visit"
+import (
+	"cmp"
+	"slices"
 
-// The rule for the volumes of a command that gets another runner's settings, because its home can never run it.
-// It compares that runner with the home, and with every other that could run the command:
+	"skerry.internal/internal/api/visit"
+)
+
+// The rule for the volumes of a command that gets another runner's settings, because its home can never run it:
 //
-//   - A writable volume must be the same storage, unless the command's selector excludes the home.
-//   - On a shared volume, the command must have the same host user.
+//   - A writable volume must be the same storage on all runners that have it and the command's labels.
+//     Their chips do not count, because the next step of the same work can ask for more or fewer.
+//   - On a shared volume, the command must have the same host user at home and on all runners that could run it.
 
 // otherVolumes compares a runner with the home. A home that is too old to report its volumes imposes nothing.
 func otherVolumes(h *Host, w *Work) string {
 	if w.Home.Scheduling.GetSettings() == nil {
 		return ""
 	}
-	return compareVolumes(w.Home, h, w)
+	return cmp.Or(otherOwner(w.Home, h, w), otherDisk(w.Home, h, w))
 }
 
-// AmbiguousVolumes says why the choice between some runners would decide which files a command can use, or returns "".
-// It also compares them with those in down, which have no report. A gang uses several runners anyway.
-func AmbiguousVolumes(hosts, down []*Host, w *Work) Rejection {
-	if len(w.Command.Volumes) == 0 || w.Terms != nil || w.Nodes > 1 || len(hosts) == 0 {
+// AmbiguousVolumes says why the choice of a runner would decide which files a command can use, or returns the zero value.
+// able are the runners that could run it, and others the rest that may have its volumes. A gang uses several runners anyway.
+func AmbiguousVolumes(able, others []*Host, w *Work) Rejection {
+	if len(w.Command.Volumes) == 0 || w.Terms != nil || w.Nodes > 1 || len(able) == 0 {
 		return Rejection{}
 	}
-	for _, others := range [][]*Host{hosts[1:], down} {
-		for _, other := range others {
-			if why := compareVolumes(other, hosts[0], w); why != "" {
-				return Rejection{hosts[0].Name, Unlike, why}
-			}
+	first := able[0]
+	for i, other := range slices.Concat(able, others) {
+		why := otherDisk(other, first, w)
+		if i < len(able) {
+			why = cmp.Or(otherOwner(other, first, w), why)
+		}
+		if why != "" && other != first {
+			return Rejection{first.Name, Unlike, why}
 		}
 	}
 	return Rejection{}
 }
 
-// compareVolumes describes h.
-func compareVolumes(reference, h *Host, w *Work) string {
-	a, b := reference.Scheduling.GetSettings(), h.Scheduling.GetSettings()
-	if w.Command.HasOtherUID(a, b, w.Owner) {
+// otherOwner and otherDisk describe h.
+func otherOwner(reference, h *Host, w *Work) string {
+	if w.Command.HasOtherUID(reference.Scheduling.GetSettings(), h.Scheduling.GetSettings(), w.Owner) {
 		return visit.OtherOwner(w.Command.Project, reference.Name)
 	}
-	if name := w.Command.OtherDisk(a, b); name != "" && !hasLabels.fails(w.Home, w) {
-		return visit.OtherVolume(name, reference.Name) + "; to accept that, select the runner by a label that the workspace's own lacks"
-	}
 	return ""
+}
+
+func otherDisk(reference, h *Host, w *Work) string {
+	name := w.Command.OtherDisk(reference.Scheduling.GetSettings(), h.Scheduling.GetSettings())
+	if name == "" || hasLabels.fails(reference, w) {
+		return ""
+	}
+	return visit.OtherVolume(name, reference.Name) + "; to use this one anyway, select the runner by a label that " + reference.Name + " lacks"
 }

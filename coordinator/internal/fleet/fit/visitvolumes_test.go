@@ -25,7 +25,7 @@ func TestVolumesOfACommandThatItsHomeCannotRun(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		a, b *Host
-		// The refusals without a selector, and with one that excludes the home.
+		// The refusals without a selector, and with one that excludes a.
 		plain, selected string
 	}{
 		"shared":                          {host(shared(true)), host(shared(false)), "", ""},
@@ -44,7 +44,7 @@ func TestVolumesOfACommandThatItsHomeCannotRun(t *testing.T) {
 			w.Command, w.Home = CommandOf(held), c.a
 			againstHome := otherVolumes(c.b, w)
 			w.Home = &Host{}
-			for _, got := range []string{againstHome, AmbiguousVolumes([]*Host{c.a, c.b}, nil, w).Message} {
+			for _, got := range []string{againstHome, AmbiguousVolumes([]*Host{c.b, c.a}, nil, w).Message} {
 				if (got == "") != (want == "") || !strings.Contains(got, want) {
 					t.Errorf("%s, selector %q: got %q, want %q", name, selector, got, want)
 				}

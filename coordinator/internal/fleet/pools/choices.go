@@ -77,24 +77,15 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 	view, home := f.store.Read(), state.HomeOf(ws)
 	c := &choices{at: time.Now(), epoch: ws.GetEpoch(), bound: f.bound(ws, h)}
 	work := f.workOf(caller, ws, h)
-	likeHome, present, migrated := likeness(h, work), work.Home, work.Home.Name != home
-	if migrated {
-		present = f.describe(ws, home)
-	}
-	c.lacks = fit.Command.Reject(present, work)
-	c.home = c.lacks.Reason == "" && !misfits[home] && cmp.Or(h.GetRunner(), home) == home
-	if c.home && migrated && present.Up && !likeHome.Fits(present, work) {
-		c.home = false
-		c.lacks.Message = "it has become that while the command waited"
-		c.add(home, fit.Rejection{}, likeHome.Reject(present, work).Message)
-	}
+	f.surveyHome(c, ws, h, work, misfits[home])
 	if c.home && c.bound != "" && h.GetNodes() < 2 && ws.GetVisitHome() == "" {
 		return c
 	}
-	refuses, hasFreeChips := f.workspaces.Hosts(ws), map[string]bool{}
-	// alike could run the command, and visitedDown may have run an earlier one.
-	var alike, visitedDown []*fit.Host
-	for _, r := range f.placer.RunnersToVisit(view, ws.GetAgent()) {
+	likeHome, refuses, hasFreeChips := likeness(h, work), f.workspaces.Hosts(ws), map[string]bool{}
+	runners := f.placer.RunnersToVisit(view, ws.GetAgent())
+	// alike could run the command.
+	var alike []*fit.Host
+	for _, r := range runners {
 		host := f.hostOf(r)
 		if r.Name == ws.GetRunner() && r.Schedule == skerryv1.RunnerCordoned { // its workspaces stay usable
 			host.Schedule = ""
@@ -117,9 +108,6 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 			// Only the labels of such a runner are known.
 			if fit.Command.Failed(host, work).Reason != fit.Label && !view.PoolRunner(r.Name) {
 				c.down, c.later = r.Name, c.later || reconnects || accepted
-				if copyOn(view, ws, r.Name) != nil {
-					visitedDown = append(visitedDown, host)
-				}
 			}
 		case fit.OutOfScope, fit.Storage, fit.Pilot, fit.TooOld:
 		default:
@@ -132,7 +120,7 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 			}
 		}
 	}
-	if why := fit.AmbiguousVolumes(alike, visitedDown, work); why.Reason != "" {
+	if why := fit.AmbiguousVolumes(alike, f.volumeHolders(view, ws, h, runners), work); why.Reason != "" {
 		c.visits = nil
 		c.later = false
 		c.unlike = slices.Insert(c.unlike, 0, why)
@@ -146,6 +134,42 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 		c.few = c.home || !c.later
 	}
 	return c
+}
+
+// surveyHome finds whether the workspace's present home could run a command. After a migration, it must be like the one that accepted it.
+func (f *finder) surveyHome(c *choices, ws *raftlogv1.Workspace, h *skerryv1.Held, work *fit.Work, hasRefused bool) {
+	home := state.HomeOf(ws)
+	likeHome, present, migrated := likeness(h, work), work.Home, work.Home.Name != home
+	if migrated {
+		present = f.describe(ws, home)
+	}
+	c.lacks = fit.Command.Reject(present, work)
+	c.home = c.lacks.Reason == "" && !hasRefused && cmp.Or(h.GetRunner(), home) == home
+	if c.home && migrated && present.Up && !likeHome.Fits(present, work) {
+		c.home = false
+		c.lacks.Message = "it has become that while the command waited"
+		c.add(home, fit.Rejection{}, likeHome.Reject(present, work).Message)
+	}
+}
+
+// volumeHolders returns the permanent runners whose volumes an earlier command of the workspace may have used.
+// One that is down has the volumes that it last reported. One that has never reported counts only if it has a copy of the workspace.
+func (f *finder) volumeHolders(view state.Reader, ws *raftlogv1.Workspace, h *skerryv1.Held, runners []fit.Runner) (holders []*fit.Host) {
+	if len(h.GetVolumes()) == 0 || h.GetRunner() != "" {
+		return nil
+	}
+	for _, r := range runners {
+		host, record := f.hostOf(r), view.Runner(r.Name)
+		if host.Scheduling == nil && record.GetVolumes() != nil {
+			host.Scheduling = &skerryv1.SchedulingReport{Settings: &skerryv1.SettingsReport{Content: record.GetVolumes().GetContent()}}
+		}
+		mayHaveRun := host.Scheduling == nil && r.Name != state.HomeOf(ws) && copyOn(view, ws, r.Name) != nil
+		counts := host.Scheduling.GetSettings() != nil || mayHaveRun
+		if counts && !view.PoolRunner(r.Name) {
+			holders = append(holders, host)
+		}
+	}
+	return holders
 }
 
 // add notes a runner that has what the command needs. unlike is why it cannot be visited, or "".

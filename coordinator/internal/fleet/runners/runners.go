@@ -179,12 +179,12 @@ func (a *Acceptor) runLink(ctx context.Context, l *links.Link) error {
 	if !a.Links.Add(l) {
 		return rpcerr.NotLeader("this coordinator stopped leading while the runner connected")
 	}
-	defer a.Links.Remove(l, a.Grace, func() { a.markDown(l.Name, l.Chips()) })
+	defer a.Links.Remove(l, a.Grace, func() { a.markDown(l.Name, l) })
 	startImages()
 	if view := a.Store.Read(); view.Runner(l.Name).GetState() == skerryv1.RunnerUp {
 		a.Events.Add(view, l.Name, "reconnected", "")
 	}
-	if err := a.commitRunnerState(ctx, l.Name, skerryv1.RunnerUp, l.Chips()); err != nil {
+	if err := a.commitRunnerState(ctx, l.Name, skerryv1.RunnerUp, l); err != nil {
 		return fmt.Errorf("mark runner up: %w", err)
 	}
 	a.Logger.InfoContext(ctx, "runner up", "runner", l.Name, "number", l.Number)
@@ -192,7 +192,7 @@ func (a *Acceptor) runLink(ctx context.Context, l *links.Link) error {
 	err = a.follow(ctx, l)
 	stopImages()
 	a.Events.Add(a.Store.Read(), l.Name, "disconnected", departure(err))
-	a.Links.Remove(l, a.Grace, func() { a.markDown(l.Name, l.Chips()) })
+	a.Links.Remove(l, a.Grace, func() { a.markDown(l.Name, l) })
 	// The runner may be stopping in order: its running calls may still answer.
 	draining, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
@@ -306,18 +306,17 @@ func sameRunner(known *raftlogv1.Runner, told *skerryv1.Runner) bool {
 }
 
 // commitRunnerState commits a change of the state or of the chips only, never a heartbeat. chips is nil if their number is unknown.
-func (a *Acceptor) commitRunnerState(ctx context.Context, name, state string, chips *uint32) error {
+func (a *Acceptor) commitRunnerState(ctx context.Context, name, state string, l *links.Link) error {
 	view := a.Store.Read()
 	known := view.Runner(name)
 	if known == nil { // removed meanwhile
 		return nil
 	}
 	op := &raftlogv1.SetRunnerState{Name: name, State: state}
-	recorded := chips != nil && known.Chips != nil && known.GetChips() == *chips
-	if !recorded && view.DescribesDownRunners() {
-		op.Chips = chips
+	if l != nil && view.DescribesDownRunners() {
+		addEquipment(op, known, l)
 	}
-	if known.GetState() == state && op.Chips == nil {
+	if known.GetState() == state && op.Chips == nil && op.Volumes == nil {
 		return nil
 	}
 	if state == skerryv1.RunnerDown && view.MovesInstances() { // a later leader could not ask it
@@ -333,19 +332,19 @@ func (a *Acceptor) commitRunnerState(ctx context.Context, name, state string, ch
 // MarkDown commits that a runner stayed away.
 func (a *Acceptor) MarkDown(name string) { a.markDown(name, nil) }
 
-func (a *Acceptor) markDown(name string, chips *uint32) {
+func (a *Acceptor) markDown(name string, last *links.Link) {
 	if a.Links.Get(name) != nil || !a.Leadership.Leads() || a.Store.Read().Runner(name) == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), links.AttachTimeout)
 	defer cancel()
-	if err := a.commitRunnerState(ctx, name, skerryv1.RunnerDown, chips); err != nil {
+	if err := a.commitRunnerState(ctx, name, skerryv1.RunnerDown, last); err != nil {
 		a.Logger.WarnContext(ctx, "mark runner down", "runner", name, "error", err)
 		return
 	}
 	// One that returned meanwhile found itself up still and committed nothing.
 	if l := a.Links.Get(name); l != nil {
-		if err := a.commitRunnerState(ctx, name, skerryv1.RunnerUp, l.Chips()); err != nil {
+		if err := a.commitRunnerState(ctx, name, skerryv1.RunnerUp, l); err != nil {
 			a.Logger.WarnContext(ctx, "mark runner up", "runner", name, "error", err)
 		}
 		return

@@ -3322,6 +3322,9 @@ class GetDeviceUsageResponse(Message):
 
     usage: Sequence[DeviceUsage] = ()
 
+    unreachable_runners: Sequence[str] = ()
+    """Runners that may have chips and are not connected. The sums lack their part."""
+
 
 class Workload(Message):
     """Workload is what an operator allows to run on devices."""

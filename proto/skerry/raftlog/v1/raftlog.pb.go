@@ -1484,7 +1484,9 @@ type SetRunnerState struct {
 	// As in Runner. Since version 8.
 	Holdings *Holdings `protobuf:"bytes,3,opt,name=holdings,proto3" json:"holdings,omitempty"`
 	// If set, it replaces the runner's, even if the state does not change. Since version 13.
-	Chips         *uint32 `protobuf:"varint,4,opt,name=chips,proto3,oneof" json:"chips,omitempty"`
+	Chips *uint32 `protobuf:"varint,4,opt,name=chips,proto3,oneof" json:"chips,omitempty"`
+	// Likewise.
+	Volumes       *RunnerVolumes `protobuf:"bytes,5,opt,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1547,6 +1549,59 @@ func (x *SetRunnerState) GetChips() uint32 {
 	return 0
 }
 
+func (x *SetRunnerState) GetVolumes() *RunnerVolumes {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+// RunnerVolumes says which storage a runner's volumes are.
+type RunnerVolumes struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The entries of its SettingsReport.content that concern volumes.
+	Content       map[string]string `protobuf:"bytes,1,rep,name=content,proto3" json:"content,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunnerVolumes) Reset() {
+	*x = RunnerVolumes{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunnerVolumes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunnerVolumes) ProtoMessage() {}
+
+func (x *RunnerVolumes) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunnerVolumes.ProtoReflect.Descriptor instead.
+func (*RunnerVolumes) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *RunnerVolumes) GetContent() map[string]string {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
 type CreateToken struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
@@ -1556,7 +1611,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[8]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1623,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[8]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1636,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{8}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -1600,7 +1655,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[9]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1612,7 +1667,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[9]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1625,7 +1680,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{9}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -1647,7 +1702,7 @@ type AssignWorkspace struct {
 
 func (x *AssignWorkspace) Reset() {
 	*x = AssignWorkspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[10]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1714,7 @@ func (x *AssignWorkspace) String() string {
 func (*AssignWorkspace) ProtoMessage() {}
 
 func (x *AssignWorkspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[10]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1727,7 @@ func (x *AssignWorkspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignWorkspace.ProtoReflect.Descriptor instead.
 func (*AssignWorkspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{10}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AssignWorkspace) GetId() string {
@@ -1706,7 +1761,7 @@ type UpdateHeads struct {
 
 func (x *UpdateHeads) Reset() {
 	*x = UpdateHeads{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[11]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1718,7 +1773,7 @@ func (x *UpdateHeads) String() string {
 func (*UpdateHeads) ProtoMessage() {}
 
 func (x *UpdateHeads) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[11]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1731,7 +1786,7 @@ func (x *UpdateHeads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateHeads.ProtoReflect.Descriptor instead.
 func (*UpdateHeads) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{11}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateHeads) GetRunner() string {
@@ -1769,7 +1824,7 @@ type Head struct {
 
 func (x *Head) Reset() {
 	*x = Head{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[12]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1836,7 @@ func (x *Head) String() string {
 func (*Head) ProtoMessage() {}
 
 func (x *Head) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[12]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1849,7 @@ func (x *Head) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Head.ProtoReflect.Descriptor instead.
 func (*Head) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{12}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Head) GetWorkspaceId() string {
@@ -1886,7 +1941,7 @@ type InitAuthority struct {
 
 func (x *InitAuthority) Reset() {
 	*x = InitAuthority{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[13]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1898,7 +1953,7 @@ func (x *InitAuthority) String() string {
 func (*InitAuthority) ProtoMessage() {}
 
 func (x *InitAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[13]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +1966,7 @@ func (x *InitAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitAuthority.ProtoReflect.Descriptor instead.
 func (*InitAuthority) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{13}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *InitAuthority) GetKey() *AuthorityKey {
@@ -1941,7 +1996,7 @@ type AdvanceAuthority struct {
 
 func (x *AdvanceAuthority) Reset() {
 	*x = AdvanceAuthority{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[14]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1953,7 +2008,7 @@ func (x *AdvanceAuthority) String() string {
 func (*AdvanceAuthority) ProtoMessage() {}
 
 func (x *AdvanceAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[14]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1966,7 +2021,7 @@ func (x *AdvanceAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceAuthority.ProtoReflect.Descriptor instead.
 func (*AdvanceAuthority) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{14}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AdvanceAuthority) GetFromGeneration() uint64 {
@@ -1992,7 +2047,7 @@ type CreateJoinToken struct {
 
 func (x *CreateJoinToken) Reset() {
 	*x = CreateJoinToken{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[15]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2004,7 +2059,7 @@ func (x *CreateJoinToken) String() string {
 func (*CreateJoinToken) ProtoMessage() {}
 
 func (x *CreateJoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[15]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2017,7 +2072,7 @@ func (x *CreateJoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinToken.ProtoReflect.Descriptor instead.
 func (*CreateJoinToken) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{15}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CreateJoinToken) GetToken() *JoinToken {
@@ -2036,7 +2091,7 @@ type RevokeJoinToken struct {
 
 func (x *RevokeJoinToken) Reset() {
 	*x = RevokeJoinToken{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[16]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2048,7 +2103,7 @@ func (x *RevokeJoinToken) String() string {
 func (*RevokeJoinToken) ProtoMessage() {}
 
 func (x *RevokeJoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[16]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2061,7 +2116,7 @@ func (x *RevokeJoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeJoinToken.ProtoReflect.Descriptor instead.
 func (*RevokeJoinToken) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{16}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RevokeJoinToken) GetId() string {
@@ -2086,7 +2141,7 @@ type IssueCertificate struct {
 
 func (x *IssueCertificate) Reset() {
 	*x = IssueCertificate{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[17]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2098,7 +2153,7 @@ func (x *IssueCertificate) String() string {
 func (*IssueCertificate) ProtoMessage() {}
 
 func (x *IssueCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[17]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2111,7 +2166,7 @@ func (x *IssueCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueCertificate.ProtoReflect.Descriptor instead.
 func (*IssueCertificate) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{17}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *IssueCertificate) GetHolder() *CertificateHolder {
@@ -2145,7 +2200,7 @@ type DenyMember struct {
 
 func (x *DenyMember) Reset() {
 	*x = DenyMember{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[18]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2212,7 @@ func (x *DenyMember) String() string {
 func (*DenyMember) ProtoMessage() {}
 
 func (x *DenyMember) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[18]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2225,7 @@ func (x *DenyMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenyMember.ProtoReflect.Descriptor instead.
 func (*DenyMember) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{18}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DenyMember) GetRole() string {
@@ -2199,7 +2254,7 @@ type MintToken struct {
 
 func (x *MintToken) Reset() {
 	*x = MintToken{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[19]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2211,7 +2266,7 @@ func (x *MintToken) String() string {
 func (*MintToken) ProtoMessage() {}
 
 func (x *MintToken) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[19]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2224,7 +2279,7 @@ func (x *MintToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MintToken.ProtoReflect.Descriptor instead.
 func (*MintToken) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{19}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *MintToken) GetToken() *Token {
@@ -2252,7 +2307,7 @@ type PruneTokens struct {
 
 func (x *PruneTokens) Reset() {
 	*x = PruneTokens{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[20]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2264,7 +2319,7 @@ func (x *PruneTokens) String() string {
 func (*PruneTokens) ProtoMessage() {}
 
 func (x *PruneTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[20]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2277,7 +2332,7 @@ func (x *PruneTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneTokens.ProtoReflect.Descriptor instead.
 func (*PruneTokens) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{20}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PruneTokens) GetBefore() *timestamppb.Timestamp {
@@ -2303,7 +2358,7 @@ type ArchiveAgent struct {
 
 func (x *ArchiveAgent) Reset() {
 	*x = ArchiveAgent{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[21]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2315,7 +2370,7 @@ func (x *ArchiveAgent) String() string {
 func (*ArchiveAgent) ProtoMessage() {}
 
 func (x *ArchiveAgent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[21]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2328,7 +2383,7 @@ func (x *ArchiveAgent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveAgent.ProtoReflect.Descriptor instead.
 func (*ArchiveAgent) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{21}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ArchiveAgent) GetName() string {
@@ -2349,7 +2404,7 @@ type SetAgentDefaults struct {
 
 func (x *SetAgentDefaults) Reset() {
 	*x = SetAgentDefaults{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[22]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2361,7 +2416,7 @@ func (x *SetAgentDefaults) String() string {
 func (*SetAgentDefaults) ProtoMessage() {}
 
 func (x *SetAgentDefaults) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[22]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2374,7 +2429,7 @@ func (x *SetAgentDefaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAgentDefaults.ProtoReflect.Descriptor instead.
 func (*SetAgentDefaults) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{22}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetAgentDefaults) GetAgent() string {
@@ -2406,7 +2461,7 @@ type ForkAgent struct {
 
 func (x *ForkAgent) Reset() {
 	*x = ForkAgent{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[23]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2418,7 +2473,7 @@ func (x *ForkAgent) String() string {
 func (*ForkAgent) ProtoMessage() {}
 
 func (x *ForkAgent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[23]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2431,7 +2486,7 @@ func (x *ForkAgent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkAgent.ProtoReflect.Descriptor instead.
 func (*ForkAgent) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{23}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ForkAgent) GetMint() *MintToken {
@@ -2480,7 +2535,7 @@ type ScheduleRunner struct {
 
 func (x *ScheduleRunner) Reset() {
 	*x = ScheduleRunner{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[24]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2492,7 +2547,7 @@ func (x *ScheduleRunner) String() string {
 func (*ScheduleRunner) ProtoMessage() {}
 
 func (x *ScheduleRunner) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[24]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2505,7 +2560,7 @@ func (x *ScheduleRunner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRunner.ProtoReflect.Descriptor instead.
 func (*ScheduleRunner) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{24}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ScheduleRunner) GetName() string {
@@ -2560,7 +2615,7 @@ type RemoveRunner struct {
 
 func (x *RemoveRunner) Reset() {
 	*x = RemoveRunner{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[25]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2572,7 +2627,7 @@ func (x *RemoveRunner) String() string {
 func (*RemoveRunner) ProtoMessage() {}
 
 func (x *RemoveRunner) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[25]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2585,7 +2640,7 @@ func (x *RemoveRunner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRunner.ProtoReflect.Descriptor instead.
 func (*RemoveRunner) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{25}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RemoveRunner) GetName() string {
@@ -2611,7 +2666,7 @@ type CreateTimer struct {
 
 func (x *CreateTimer) Reset() {
 	*x = CreateTimer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[26]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +2678,7 @@ func (x *CreateTimer) String() string {
 func (*CreateTimer) ProtoMessage() {}
 
 func (x *CreateTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[26]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2691,7 @@ func (x *CreateTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTimer.ProtoReflect.Descriptor instead.
 func (*CreateTimer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{26}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CreateTimer) GetTimer() *Timer {
@@ -2656,7 +2711,7 @@ type CancelTimer struct {
 
 func (x *CancelTimer) Reset() {
 	*x = CancelTimer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[27]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2668,7 +2723,7 @@ func (x *CancelTimer) String() string {
 func (*CancelTimer) ProtoMessage() {}
 
 func (x *CancelTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[27]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2681,7 +2736,7 @@ func (x *CancelTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTimer.ProtoReflect.Descriptor instead.
 func (*CancelTimer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{27}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CancelTimer) GetAgent() string {
@@ -2707,7 +2762,7 @@ type FireTimers struct {
 
 func (x *FireTimers) Reset() {
 	*x = FireTimers{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[28]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2719,7 +2774,7 @@ func (x *FireTimers) String() string {
 func (*FireTimers) ProtoMessage() {}
 
 func (x *FireTimers) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[28]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2732,7 +2787,7 @@ func (x *FireTimers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimers.ProtoReflect.Descriptor instead.
 func (*FireTimers) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{28}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FireTimers) GetIds() []string {
@@ -2757,7 +2812,7 @@ type RecordEnds struct {
 
 func (x *RecordEnds) Reset() {
 	*x = RecordEnds{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[29]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2769,7 +2824,7 @@ func (x *RecordEnds) String() string {
 func (*RecordEnds) ProtoMessage() {}
 
 func (x *RecordEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[29]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2782,7 +2837,7 @@ func (x *RecordEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEnds.ProtoReflect.Descriptor instead.
 func (*RecordEnds) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{29}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RecordEnds) GetRunner() string {
@@ -2833,7 +2888,7 @@ type End struct {
 
 func (x *End) Reset() {
 	*x = End{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[30]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +2900,7 @@ func (x *End) String() string {
 func (*End) ProtoMessage() {}
 
 func (x *End) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[30]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +2913,7 @@ func (x *End) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use End.ProtoReflect.Descriptor instead.
 func (*End) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{30}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *End) GetSeq() uint64 {
@@ -2928,7 +2983,7 @@ type AckInbox struct {
 
 func (x *AckInbox) Reset() {
 	*x = AckInbox{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[31]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2940,7 +2995,7 @@ func (x *AckInbox) String() string {
 func (*AckInbox) ProtoMessage() {}
 
 func (x *AckInbox) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[31]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2953,7 +3008,7 @@ func (x *AckInbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckInbox.ProtoReflect.Descriptor instead.
 func (*AckInbox) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{31}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AckInbox) GetAgent() string {
@@ -2979,7 +3034,7 @@ type CreateTransfer struct {
 
 func (x *CreateTransfer) Reset() {
 	*x = CreateTransfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[32]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2991,7 +3046,7 @@ func (x *CreateTransfer) String() string {
 func (*CreateTransfer) ProtoMessage() {}
 
 func (x *CreateTransfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[32]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3004,7 +3059,7 @@ func (x *CreateTransfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTransfer.ProtoReflect.Descriptor instead.
 func (*CreateTransfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{32}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CreateTransfer) GetTransfer() *Transfer {
@@ -3032,7 +3087,7 @@ type UpdateTransfer struct {
 
 func (x *UpdateTransfer) Reset() {
 	*x = UpdateTransfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[33]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3044,7 +3099,7 @@ func (x *UpdateTransfer) String() string {
 func (*UpdateTransfer) ProtoMessage() {}
 
 func (x *UpdateTransfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[33]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3057,7 +3112,7 @@ func (x *UpdateTransfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTransfer.ProtoReflect.Descriptor instead.
 func (*UpdateTransfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{33}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UpdateTransfer) GetId() string {
@@ -3132,7 +3187,7 @@ type CancelTransfer struct {
 
 func (x *CancelTransfer) Reset() {
 	*x = CancelTransfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[34]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3144,7 +3199,7 @@ func (x *CancelTransfer) String() string {
 func (*CancelTransfer) ProtoMessage() {}
 
 func (x *CancelTransfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[34]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3157,7 +3212,7 @@ func (x *CancelTransfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTransfer.ProtoReflect.Descriptor instead.
 func (*CancelTransfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{34}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CancelTransfer) GetId() string {
@@ -3179,7 +3234,7 @@ type AddGrantKey struct {
 
 func (x *AddGrantKey) Reset() {
 	*x = AddGrantKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3191,7 +3246,7 @@ func (x *AddGrantKey) String() string {
 func (*AddGrantKey) ProtoMessage() {}
 
 func (x *AddGrantKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3204,7 +3259,7 @@ func (x *AddGrantKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGrantKey.ProtoReflect.Descriptor instead.
 func (*AddGrantKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AddGrantKey) GetKey() *GrantKey {
@@ -3233,7 +3288,7 @@ type SetReplication struct {
 
 func (x *SetReplication) Reset() {
 	*x = SetReplication{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3245,7 +3300,7 @@ func (x *SetReplication) String() string {
 func (*SetReplication) ProtoMessage() {}
 
 func (x *SetReplication) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3258,7 +3313,7 @@ func (x *SetReplication) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplication.ProtoReflect.Descriptor instead.
 func (*SetReplication) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetReplication) GetWorkspace() string {
@@ -3299,7 +3354,7 @@ type SetReplica struct {
 
 func (x *SetReplica) Reset() {
 	*x = SetReplica{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3311,7 +3366,7 @@ func (x *SetReplica) String() string {
 func (*SetReplica) ProtoMessage() {}
 
 func (x *SetReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3324,7 +3379,7 @@ func (x *SetReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplica.ProtoReflect.Descriptor instead.
 func (*SetReplica) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetReplica) GetWorkspace() string {
@@ -3363,7 +3418,7 @@ type ReassignWorkspace struct {
 
 func (x *ReassignWorkspace) Reset() {
 	*x = ReassignWorkspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3375,7 +3430,7 @@ func (x *ReassignWorkspace) String() string {
 func (*ReassignWorkspace) ProtoMessage() {}
 
 func (x *ReassignWorkspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3388,7 +3443,7 @@ func (x *ReassignWorkspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReassignWorkspace.ProtoReflect.Descriptor instead.
 func (*ReassignWorkspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReassignWorkspace) GetWorkspace() string {
@@ -3471,7 +3526,7 @@ type EndRestore struct {
 
 func (x *EndRestore) Reset() {
 	*x = EndRestore{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3483,7 +3538,7 @@ func (x *EndRestore) String() string {
 func (*EndRestore) ProtoMessage() {}
 
 func (x *EndRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3496,7 +3551,7 @@ func (x *EndRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRestore.ProtoReflect.Descriptor instead.
 func (*EndRestore) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *EndRestore) GetWorkspace() string {
@@ -3551,7 +3606,7 @@ type UpdateBranches struct {
 
 func (x *UpdateBranches) Reset() {
 	*x = UpdateBranches{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3563,7 +3618,7 @@ func (x *UpdateBranches) String() string {
 func (*UpdateBranches) ProtoMessage() {}
 
 func (x *UpdateBranches) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3576,7 +3631,7 @@ func (x *UpdateBranches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBranches.ProtoReflect.Descriptor instead.
 func (*UpdateBranches) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UpdateBranches) GetRunner() string {
@@ -3606,7 +3661,7 @@ type RecordStore struct {
 
 func (x *RecordStore) Reset() {
 	*x = RecordStore{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3618,7 +3673,7 @@ func (x *RecordStore) String() string {
 func (*RecordStore) ProtoMessage() {}
 
 func (x *RecordStore) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3631,7 +3686,7 @@ func (x *RecordStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStore.ProtoReflect.Descriptor instead.
 func (*RecordStore) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RecordStore) GetRunner() string {
@@ -3673,7 +3728,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3685,7 +3740,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3698,7 +3753,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Finding) GetKind() string {
@@ -3755,7 +3810,7 @@ type RemoveWorkspace struct {
 
 func (x *RemoveWorkspace) Reset() {
 	*x = RemoveWorkspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3767,7 +3822,7 @@ func (x *RemoveWorkspace) String() string {
 func (*RemoveWorkspace) ProtoMessage() {}
 
 func (x *RemoveWorkspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3780,7 +3835,7 @@ func (x *RemoveWorkspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveWorkspace.ProtoReflect.Descriptor instead.
 func (*RemoveWorkspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RemoveWorkspace) GetWorkspace() string {
@@ -3817,7 +3872,7 @@ type DeclareArtifact struct {
 
 func (x *DeclareArtifact) Reset() {
 	*x = DeclareArtifact{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +3884,7 @@ func (x *DeclareArtifact) String() string {
 func (*DeclareArtifact) ProtoMessage() {}
 
 func (x *DeclareArtifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +3897,7 @@ func (x *DeclareArtifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareArtifact.ProtoReflect.Descriptor instead.
 func (*DeclareArtifact) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeclareArtifact) GetVersion() *ArtifactVersion {
@@ -3898,7 +3953,7 @@ type DeleteArtifact struct {
 
 func (x *DeleteArtifact) Reset() {
 	*x = DeleteArtifact{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3910,7 +3965,7 @@ func (x *DeleteArtifact) String() string {
 func (*DeleteArtifact) ProtoMessage() {}
 
 func (x *DeleteArtifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3923,7 +3978,7 @@ func (x *DeleteArtifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteArtifact.ProtoReflect.Descriptor instead.
 func (*DeleteArtifact) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeleteArtifact) GetId() string {
@@ -3952,7 +4007,7 @@ type UpdateArtifactCopies struct {
 
 func (x *UpdateArtifactCopies) Reset() {
 	*x = UpdateArtifactCopies{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3964,7 +4019,7 @@ func (x *UpdateArtifactCopies) String() string {
 func (*UpdateArtifactCopies) ProtoMessage() {}
 
 func (x *UpdateArtifactCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3977,7 +4032,7 @@ func (x *UpdateArtifactCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateArtifactCopies.ProtoReflect.Descriptor instead.
 func (*UpdateArtifactCopies) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *UpdateArtifactCopies) GetRunner() string {
@@ -4022,7 +4077,7 @@ type ChangeRecipe struct {
 
 func (x *ChangeRecipe) Reset() {
 	*x = ChangeRecipe{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4034,7 +4089,7 @@ func (x *ChangeRecipe) String() string {
 func (*ChangeRecipe) ProtoMessage() {}
 
 func (x *ChangeRecipe) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4047,7 +4102,7 @@ func (x *ChangeRecipe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRecipe.ProtoReflect.Descriptor instead.
 func (*ChangeRecipe) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ChangeRecipe) GetVersionId() string {
@@ -4156,7 +4211,7 @@ type AdvanceRerun struct {
 
 func (x *AdvanceRerun) Reset() {
 	*x = AdvanceRerun{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4168,7 +4223,7 @@ func (x *AdvanceRerun) String() string {
 func (*AdvanceRerun) ProtoMessage() {}
 
 func (x *AdvanceRerun) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4181,7 +4236,7 @@ func (x *AdvanceRerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceRerun.ProtoReflect.Descriptor instead.
 func (*AdvanceRerun) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AdvanceRerun) GetAgent() string {
@@ -4210,7 +4265,7 @@ type SettleRerun struct {
 
 func (x *SettleRerun) Reset() {
 	*x = SettleRerun{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4222,7 +4277,7 @@ func (x *SettleRerun) String() string {
 func (*SettleRerun) ProtoMessage() {}
 
 func (x *SettleRerun) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4235,7 +4290,7 @@ func (x *SettleRerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRerun.ProtoReflect.Descriptor instead.
 func (*SettleRerun) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SettleRerun) GetAgent() string {
@@ -4263,7 +4318,7 @@ type ForgetRerun struct {
 
 func (x *ForgetRerun) Reset() {
 	*x = ForgetRerun{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4275,7 +4330,7 @@ func (x *ForgetRerun) String() string {
 func (*ForgetRerun) ProtoMessage() {}
 
 func (x *ForgetRerun) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4288,7 +4343,7 @@ func (x *ForgetRerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetRerun.ProtoReflect.Descriptor instead.
 func (*ForgetRerun) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ForgetRerun) GetParent() string {
@@ -4325,7 +4380,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4337,7 +4392,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4350,7 +4405,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Artifact) GetId() string {
@@ -4458,7 +4513,7 @@ type ArtifactVersion struct {
 
 func (x *ArtifactVersion) Reset() {
 	*x = ArtifactVersion{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4470,7 +4525,7 @@ func (x *ArtifactVersion) String() string {
 func (*ArtifactVersion) ProtoMessage() {}
 
 func (x *ArtifactVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4483,7 +4538,7 @@ func (x *ArtifactVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactVersion.ProtoReflect.Descriptor instead.
 func (*ArtifactVersion) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ArtifactVersion) GetId() string {
@@ -4642,7 +4697,7 @@ type RecipeRecord struct {
 
 func (x *RecipeRecord) Reset() {
 	*x = RecipeRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4654,7 +4709,7 @@ func (x *RecipeRecord) String() string {
 func (*RecipeRecord) ProtoMessage() {}
 
 func (x *RecipeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4667,7 +4722,7 @@ func (x *RecipeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipeRecord.ProtoReflect.Descriptor instead.
 func (*RecipeRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RecipeRecord) GetShared() bool {
@@ -4718,7 +4773,7 @@ type Rerun struct {
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4730,7 +4785,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4743,7 +4798,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Rerun) GetVersionId() string {
@@ -4809,7 +4864,7 @@ type RefusedRerun struct {
 
 func (x *RefusedRerun) Reset() {
 	*x = RefusedRerun{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4821,7 +4876,7 @@ func (x *RefusedRerun) String() string {
 func (*RefusedRerun) ProtoMessage() {}
 
 func (x *RefusedRerun) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4834,7 +4889,7 @@ func (x *RefusedRerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedRerun.ProtoReflect.Descriptor instead.
 func (*RefusedRerun) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RefusedRerun) GetId() string {
@@ -4878,7 +4933,7 @@ type ArtifactUsage struct {
 
 func (x *ArtifactUsage) Reset() {
 	*x = ArtifactUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4890,7 +4945,7 @@ func (x *ArtifactUsage) String() string {
 func (*ArtifactUsage) ProtoMessage() {}
 
 func (x *ArtifactUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4903,7 +4958,7 @@ func (x *ArtifactUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactUsage.ProtoReflect.Descriptor instead.
 func (*ArtifactUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ArtifactUsage) GetProject() string {
@@ -4949,7 +5004,7 @@ type AuthorityKey struct {
 
 func (x *AuthorityKey) Reset() {
 	*x = AuthorityKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4961,7 +5016,7 @@ func (x *AuthorityKey) String() string {
 func (*AuthorityKey) ProtoMessage() {}
 
 func (x *AuthorityKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4974,7 +5029,7 @@ func (x *AuthorityKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityKey.ProtoReflect.Descriptor instead.
 func (*AuthorityKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *AuthorityKey) GetCertificate() []byte {
@@ -5012,7 +5067,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5024,7 +5079,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5037,7 +5092,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Authority) GetGeneration() uint64 {
@@ -5092,7 +5147,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5104,7 +5159,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5117,7 +5172,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *JoinToken) GetId() string {
@@ -5229,7 +5284,7 @@ type CertificateHolder struct {
 
 func (x *CertificateHolder) Reset() {
 	*x = CertificateHolder{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5241,7 +5296,7 @@ func (x *CertificateHolder) String() string {
 func (*CertificateHolder) ProtoMessage() {}
 
 func (x *CertificateHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5254,7 +5309,7 @@ func (x *CertificateHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateHolder.ProtoReflect.Descriptor instead.
 func (*CertificateHolder) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CertificateHolder) GetRole() string {
@@ -5339,6 +5394,8 @@ type Runner struct {
 	Holdings *Holdings `protobuf:"bytes,280,opt,name=holdings,proto3" json:"holdings,omitempty"`
 	// How many chips it last reported, including those that are out of service. Unset: unknown. Since version 13.
 	Chips *uint32 `protobuf:"varint,281,opt,name=chips,proto3,oneof" json:"chips,omitempty"`
+	// What it last reported. Unset: unknown. Since version 13.
+	Volumes *RunnerVolumes `protobuf:"bytes,282,opt,name=volumes,proto3" json:"volumes,omitempty"`
 	// Since version 6.
 	StorageOnly   bool `protobuf:"varint,260,opt,name=storage_only,json=storageOnly,proto3" json:"storage_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -5347,7 +5404,7 @@ type Runner struct {
 
 func (x *Runner) Reset() {
 	*x = Runner{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5359,7 +5416,7 @@ func (x *Runner) String() string {
 func (*Runner) ProtoMessage() {}
 
 func (x *Runner) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5372,7 +5429,7 @@ func (x *Runner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Runner.ProtoReflect.Descriptor instead.
 func (*Runner) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Runner) GetName() string {
@@ -5494,6 +5551,13 @@ func (x *Runner) GetChips() uint32 {
 	return 0
 }
 
+func (x *Runner) GetVolumes() *RunnerVolumes {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
 func (x *Runner) GetStorageOnly() bool {
 	if x != nil {
 		return x.StorageOnly
@@ -5517,7 +5581,7 @@ type RecordUsage struct {
 
 func (x *RecordUsage) Reset() {
 	*x = RecordUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5529,7 +5593,7 @@ func (x *RecordUsage) String() string {
 func (*RecordUsage) ProtoMessage() {}
 
 func (x *RecordUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5542,7 +5606,7 @@ func (x *RecordUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordUsage.ProtoReflect.Descriptor instead.
 func (*RecordUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RecordUsage) GetRunner() string {
@@ -5594,7 +5658,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5606,7 +5670,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5619,7 +5683,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DailyUsage) GetDay() string {
@@ -5706,7 +5770,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5718,7 +5782,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5731,7 +5795,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Drain) GetId() string {
@@ -5823,7 +5887,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5835,7 +5899,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5848,7 +5912,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Agent) GetName() string {
@@ -5949,7 +6013,7 @@ type Migration struct {
 
 func (x *Migration) Reset() {
 	*x = Migration{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5961,7 +6025,7 @@ func (x *Migration) String() string {
 func (*Migration) ProtoMessage() {}
 
 func (x *Migration) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5974,7 +6038,7 @@ func (x *Migration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Migration.ProtoReflect.Descriptor instead.
 func (*Migration) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Migration) GetTo() []string {
@@ -6046,7 +6110,7 @@ type Obstacle struct {
 
 func (x *Obstacle) Reset() {
 	*x = Obstacle{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6058,7 +6122,7 @@ func (x *Obstacle) String() string {
 func (*Obstacle) ProtoMessage() {}
 
 func (x *Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6071,7 +6135,7 @@ func (x *Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Obstacle.ProtoReflect.Descriptor instead.
 func (*Obstacle) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Obstacle) GetId() string {
@@ -6123,7 +6187,7 @@ type Deletion struct {
 
 func (x *Deletion) Reset() {
 	*x = Deletion{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6135,7 +6199,7 @@ func (x *Deletion) String() string {
 func (*Deletion) ProtoMessage() {}
 
 func (x *Deletion) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6148,7 +6212,7 @@ func (x *Deletion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deletion.ProtoReflect.Descriptor instead.
 func (*Deletion) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Deletion) GetId() string {
@@ -6229,7 +6293,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6241,7 +6305,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6254,7 +6318,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Erasure) GetRunner() string {
@@ -6299,7 +6363,7 @@ type DeletionStep struct {
 
 func (x *DeletionStep) Reset() {
 	*x = DeletionStep{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6311,7 +6375,7 @@ func (x *DeletionStep) String() string {
 func (*DeletionStep) ProtoMessage() {}
 
 func (x *DeletionStep) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6324,7 +6388,7 @@ func (x *DeletionStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletionStep.ProtoReflect.Descriptor instead.
 func (*DeletionStep) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DeletionStep) GetId() string {
@@ -6364,7 +6428,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6376,7 +6440,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6389,7 +6453,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Timer) GetId() string {
@@ -6451,7 +6515,7 @@ type Inbox struct {
 
 func (x *Inbox) Reset() {
 	*x = Inbox{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6463,7 +6527,7 @@ func (x *Inbox) String() string {
 func (*Inbox) ProtoMessage() {}
 
 func (x *Inbox) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6476,7 +6540,7 @@ func (x *Inbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inbox.ProtoReflect.Descriptor instead.
 func (*Inbox) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Inbox) GetAgent() string {
@@ -6530,7 +6594,7 @@ type InboxEntry struct {
 
 func (x *InboxEntry) Reset() {
 	*x = InboxEntry{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6542,7 +6606,7 @@ func (x *InboxEntry) String() string {
 func (*InboxEntry) ProtoMessage() {}
 
 func (x *InboxEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6555,7 +6619,7 @@ func (x *InboxEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InboxEntry.ProtoReflect.Descriptor instead.
 func (*InboxEntry) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *InboxEntry) GetAgent() string {
@@ -6630,7 +6694,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6642,7 +6706,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6655,7 +6719,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Token) GetId() string {
@@ -6803,7 +6867,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6815,7 +6879,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6828,7 +6892,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Workspace) GetId() string {
@@ -6989,7 +7053,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7001,7 +7065,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7014,7 +7078,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Loss) GetFound() *Replica {
@@ -7047,7 +7111,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7059,7 +7123,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7072,7 +7136,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Replica) GetRunner() string {
@@ -7173,7 +7237,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7185,7 +7249,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7198,7 +7262,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Branch) GetId() string {
@@ -7312,7 +7376,7 @@ type GrantKey struct {
 
 func (x *GrantKey) Reset() {
 	*x = GrantKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7324,7 +7388,7 @@ func (x *GrantKey) String() string {
 func (*GrantKey) ProtoMessage() {}
 
 func (x *GrantKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7337,7 +7401,7 @@ func (x *GrantKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantKey.ProtoReflect.Descriptor instead.
 func (*GrantKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GrantKey) GetSeed() []byte {
@@ -7395,7 +7459,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7407,7 +7471,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7420,7 +7484,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Transfer) GetId() string {
@@ -7608,7 +7672,7 @@ type Mapping struct {
 
 func (x *Mapping) Reset() {
 	*x = Mapping{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7620,7 +7684,7 @@ func (x *Mapping) String() string {
 func (*Mapping) ProtoMessage() {}
 
 func (x *Mapping) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7633,7 +7697,7 @@ func (x *Mapping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mapping.ProtoReflect.Descriptor instead.
 func (*Mapping) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Mapping) GetSource() string {
@@ -7664,7 +7728,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7676,7 +7740,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7689,7 +7753,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Counts) GetPending() uint64 {
@@ -7747,7 +7811,7 @@ type Applied struct {
 
 func (x *Applied) Reset() {
 	*x = Applied{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7759,7 +7823,7 @@ func (x *Applied) String() string {
 func (*Applied) ProtoMessage() {}
 
 func (x *Applied) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7772,7 +7836,7 @@ func (x *Applied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Applied.ProtoReflect.Descriptor instead.
 func (*Applied) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Applied) GetId() string {
@@ -7833,7 +7897,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7845,7 +7909,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7858,7 +7922,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Answer) GetResult() isAnswer_Result {
@@ -8154,7 +8218,7 @@ type ArtifactDeclared struct {
 
 func (x *ArtifactDeclared) Reset() {
 	*x = ArtifactDeclared{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8166,7 +8230,7 @@ func (x *ArtifactDeclared) String() string {
 func (*ArtifactDeclared) ProtoMessage() {}
 
 func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8179,7 +8243,7 @@ func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactDeclared.ProtoReflect.Descriptor instead.
 func (*ArtifactDeclared) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{85}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ArtifactDeclared) GetArtifact() *Artifact {
@@ -8206,7 +8270,7 @@ type Counted struct {
 
 func (x *Counted) Reset() {
 	*x = Counted{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8218,7 +8282,7 @@ func (x *Counted) String() string {
 func (*Counted) ProtoMessage() {}
 
 func (x *Counted) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8231,7 +8295,7 @@ func (x *Counted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counted.ProtoReflect.Descriptor instead.
 func (*Counted) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{86}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Counted) GetChanged() uint32 {
@@ -8256,7 +8320,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8268,7 +8332,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8281,7 +8345,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{87}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Failure) GetReason() string {
@@ -8323,7 +8387,7 @@ type HeadsUpdated struct {
 
 func (x *HeadsUpdated) Reset() {
 	*x = HeadsUpdated{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8335,7 +8399,7 @@ func (x *HeadsUpdated) String() string {
 func (*HeadsUpdated) ProtoMessage() {}
 
 func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8348,7 +8412,7 @@ func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeadsUpdated.ProtoReflect.Descriptor instead.
 func (*HeadsUpdated) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{88}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *HeadsUpdated) GetChanged() uint32 {
@@ -8404,7 +8468,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8416,7 +8480,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8429,7 +8493,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{89}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -8869,7 +8933,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8881,7 +8945,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8894,7 +8958,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{90}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -8972,7 +9036,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8984,7 +9048,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8997,7 +9061,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{91}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Record) GetScope() string {
@@ -9075,7 +9139,7 @@ type PutRecord struct {
 
 func (x *PutRecord) Reset() {
 	*x = PutRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9087,7 +9151,7 @@ func (x *PutRecord) String() string {
 func (*PutRecord) ProtoMessage() {}
 
 func (x *PutRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9100,7 +9164,7 @@ func (x *PutRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRecord.ProtoReflect.Descriptor instead.
 func (*PutRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{92}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *PutRecord) GetRecord() *Record {
@@ -9131,7 +9195,7 @@ type Pool struct {
 
 func (x *Pool) Reset() {
 	*x = Pool{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9143,7 +9207,7 @@ func (x *Pool) String() string {
 func (*Pool) ProtoMessage() {}
 
 func (x *Pool) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9156,7 +9220,7 @@ func (x *Pool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pool.ProtoReflect.Descriptor instead.
 func (*Pool) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{93}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Pool) GetName() string {
@@ -9203,7 +9267,7 @@ type Pilot struct {
 
 func (x *Pilot) Reset() {
 	*x = Pilot{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9215,7 +9279,7 @@ func (x *Pilot) String() string {
 func (*Pilot) ProtoMessage() {}
 
 func (x *Pilot) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9228,7 +9292,7 @@ func (x *Pilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pilot.ProtoReflect.Descriptor instead.
 func (*Pilot) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{94}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Pilot) GetName() string {
@@ -9313,7 +9377,7 @@ type CreatePilot struct {
 
 func (x *CreatePilot) Reset() {
 	*x = CreatePilot{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9325,7 +9389,7 @@ func (x *CreatePilot) String() string {
 func (*CreatePilot) ProtoMessage() {}
 
 func (x *CreatePilot) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9338,7 +9402,7 @@ func (x *CreatePilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreatePilot.ProtoReflect.Descriptor instead.
 func (*CreatePilot) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{95}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *CreatePilot) GetPilot() *Pilot {
@@ -9374,7 +9438,7 @@ type MovedInstance struct {
 
 func (x *MovedInstance) Reset() {
 	*x = MovedInstance{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9386,7 +9450,7 @@ func (x *MovedInstance) String() string {
 func (*MovedInstance) ProtoMessage() {}
 
 func (x *MovedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9399,7 +9463,7 @@ func (x *MovedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedInstance.ProtoReflect.Descriptor instead.
 func (*MovedInstance) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{96}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *MovedInstance) GetId() string {
@@ -9438,7 +9502,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[97]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9450,7 +9514,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[97]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9463,7 +9527,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{97}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ImageName) GetAgent() string {
@@ -9531,7 +9595,7 @@ type ChangeImageNames struct {
 
 func (x *ChangeImageNames) Reset() {
 	*x = ChangeImageNames{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[98]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9543,7 +9607,7 @@ func (x *ChangeImageNames) String() string {
 func (*ChangeImageNames) ProtoMessage() {}
 
 func (x *ChangeImageNames) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[98]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9556,7 +9620,7 @@ func (x *ChangeImageNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeImageNames.ProtoReflect.Descriptor instead.
 func (*ChangeImageNames) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{98}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ChangeImageNames) GetGiven() []*ImageName {
@@ -9597,7 +9661,7 @@ type Holdings struct {
 
 func (x *Holdings) Reset() {
 	*x = Holdings{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[99]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9609,7 +9673,7 @@ func (x *Holdings) String() string {
 func (*Holdings) ProtoMessage() {}
 
 func (x *Holdings) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[99]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9622,7 +9686,7 @@ func (x *Holdings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holdings.ProtoReflect.Descriptor instead.
 func (*Holdings) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{99}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Holdings) GetAgents() []*Holding {
@@ -9652,7 +9716,7 @@ type Holding struct {
 
 func (x *Holding) Reset() {
 	*x = Holding{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[100]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9664,7 +9728,7 @@ func (x *Holding) String() string {
 func (*Holding) ProtoMessage() {}
 
 func (x *Holding) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[100]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9677,7 +9741,7 @@ func (x *Holding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holding.ProtoReflect.Descriptor instead.
 func (*Holding) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{100}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Holding) GetAgent() string {
@@ -9757,7 +9821,7 @@ type AssignUID struct {
 
 func (x *AssignUID) Reset() {
 	*x = AssignUID{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[101]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9769,7 +9833,7 @@ func (x *AssignUID) String() string {
 func (*AssignUID) ProtoMessage() {}
 
 func (x *AssignUID) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[101]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9782,7 +9846,7 @@ func (x *AssignUID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignUID.ProtoReflect.Descriptor instead.
 func (*AssignUID) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{101}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *AssignUID) GetAgent() string {
@@ -9832,7 +9896,7 @@ type AgentUID struct {
 
 func (x *AgentUID) Reset() {
 	*x = AgentUID{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[102]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9844,7 +9908,7 @@ func (x *AgentUID) String() string {
 func (*AgentUID) ProtoMessage() {}
 
 func (x *AgentUID) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[102]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9857,7 +9921,7 @@ func (x *AgentUID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUID.ProtoReflect.Descriptor instead.
 func (*AgentUID) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{102}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *AgentUID) GetUid() uint32 {
@@ -9885,7 +9949,7 @@ type LocalUIDs struct {
 
 func (x *LocalUIDs) Reset() {
 	*x = LocalUIDs{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[103]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9897,7 +9961,7 @@ func (x *LocalUIDs) String() string {
 func (*LocalUIDs) ProtoMessage() {}
 
 func (x *LocalUIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[103]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9910,7 +9974,7 @@ func (x *LocalUIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalUIDs.ProtoReflect.Descriptor instead.
 func (*LocalUIDs) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{103}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *LocalUIDs) GetFirst() uint32 {
@@ -10043,13 +10107,19 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\fstorage_only\x18\x84\x02 \x01(\bR\vstorageOnly\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x98\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd4\x01\n" +
 	"\x0eSetRunnerState\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x127\n" +
 	"\bholdings\x18\x03 \x01(\v2\x1b.skerry.raftlog.v1.HoldingsR\bholdings\x12\x19\n" +
-	"\x05chips\x18\x04 \x01(\rH\x00R\x05chips\x88\x01\x01B\b\n" +
-	"\x06_chips\"=\n" +
+	"\x05chips\x18\x04 \x01(\rH\x00R\x05chips\x88\x01\x01\x12:\n" +
+	"\avolumes\x18\x05 \x01(\v2 .skerry.raftlog.v1.RunnerVolumesR\avolumesB\b\n" +
+	"\x06_chips\"\x94\x01\n" +
+	"\rRunnerVolumes\x12G\n" +
+	"\acontent\x18\x01 \x03(\v2-.skerry.raftlog.v1.RunnerVolumes.ContentEntryR\acontent\x1a:\n" +
+	"\fContentEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"=\n" +
 	"\vCreateToken\x12.\n" +
 	"\x05token\x18\x01 \x01(\v2\x18.skerry.raftlog.v1.TokenR\x05token\"\x1d\n" +
 	"\vRevokeToken\x12\x0e\n" +
@@ -10351,7 +10421,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\a \x01(\fR\x03key\x122\n" +
-	"\x06denied\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x06denied\"\xa8\x05\n" +
+	"\x06denied\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x06denied\"\xe5\x05\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -10369,7 +10439,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bstore_id\x18\x19 \x01(\tR\astoreId\x12\"\n" +
 	"\fusage_cursor\x18\xdc\x01 \x01(\fR\vusageCursor\x128\n" +
 	"\bholdings\x18\x98\x02 \x01(\v2\x1b.skerry.raftlog.v1.HoldingsR\bholdings\x12\x1a\n" +
-	"\x05chips\x18\x99\x02 \x01(\rH\x00R\x05chips\x88\x01\x01\x12\"\n" +
+	"\x05chips\x18\x99\x02 \x01(\rH\x00R\x05chips\x88\x01\x01\x12;\n" +
+	"\avolumes\x18\x9a\x02 \x01(\v2 .skerry.raftlog.v1.RunnerVolumesR\avolumes\x12\"\n" +
 	"\fstorage_only\x18\x84\x02 \x01(\bR\vstorageOnly\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -10764,7 +10835,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 109)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 111)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -10774,328 +10845,333 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*InitCluster)(nil),           // 5: skerry.raftlog.v1.InitCluster
 	(*RegisterRunner)(nil),        // 6: skerry.raftlog.v1.RegisterRunner
 	(*SetRunnerState)(nil),        // 7: skerry.raftlog.v1.SetRunnerState
-	(*CreateToken)(nil),           // 8: skerry.raftlog.v1.CreateToken
-	(*RevokeToken)(nil),           // 9: skerry.raftlog.v1.RevokeToken
-	(*AssignWorkspace)(nil),       // 10: skerry.raftlog.v1.AssignWorkspace
-	(*UpdateHeads)(nil),           // 11: skerry.raftlog.v1.UpdateHeads
-	(*Head)(nil),                  // 12: skerry.raftlog.v1.Head
-	(*InitAuthority)(nil),         // 13: skerry.raftlog.v1.InitAuthority
-	(*AdvanceAuthority)(nil),      // 14: skerry.raftlog.v1.AdvanceAuthority
-	(*CreateJoinToken)(nil),       // 15: skerry.raftlog.v1.CreateJoinToken
-	(*RevokeJoinToken)(nil),       // 16: skerry.raftlog.v1.RevokeJoinToken
-	(*IssueCertificate)(nil),      // 17: skerry.raftlog.v1.IssueCertificate
-	(*DenyMember)(nil),            // 18: skerry.raftlog.v1.DenyMember
-	(*MintToken)(nil),             // 19: skerry.raftlog.v1.MintToken
-	(*PruneTokens)(nil),           // 20: skerry.raftlog.v1.PruneTokens
-	(*ArchiveAgent)(nil),          // 21: skerry.raftlog.v1.ArchiveAgent
-	(*SetAgentDefaults)(nil),      // 22: skerry.raftlog.v1.SetAgentDefaults
-	(*ForkAgent)(nil),             // 23: skerry.raftlog.v1.ForkAgent
-	(*ScheduleRunner)(nil),        // 24: skerry.raftlog.v1.ScheduleRunner
-	(*RemoveRunner)(nil),          // 25: skerry.raftlog.v1.RemoveRunner
-	(*CreateTimer)(nil),           // 26: skerry.raftlog.v1.CreateTimer
-	(*CancelTimer)(nil),           // 27: skerry.raftlog.v1.CancelTimer
-	(*FireTimers)(nil),            // 28: skerry.raftlog.v1.FireTimers
-	(*RecordEnds)(nil),            // 29: skerry.raftlog.v1.RecordEnds
-	(*End)(nil),                   // 30: skerry.raftlog.v1.End
-	(*AckInbox)(nil),              // 31: skerry.raftlog.v1.AckInbox
-	(*CreateTransfer)(nil),        // 32: skerry.raftlog.v1.CreateTransfer
-	(*UpdateTransfer)(nil),        // 33: skerry.raftlog.v1.UpdateTransfer
-	(*CancelTransfer)(nil),        // 34: skerry.raftlog.v1.CancelTransfer
-	(*AddGrantKey)(nil),           // 35: skerry.raftlog.v1.AddGrantKey
-	(*SetReplication)(nil),        // 36: skerry.raftlog.v1.SetReplication
-	(*SetReplica)(nil),            // 37: skerry.raftlog.v1.SetReplica
-	(*ReassignWorkspace)(nil),     // 38: skerry.raftlog.v1.ReassignWorkspace
-	(*EndRestore)(nil),            // 39: skerry.raftlog.v1.EndRestore
-	(*UpdateBranches)(nil),        // 40: skerry.raftlog.v1.UpdateBranches
-	(*RecordStore)(nil),           // 41: skerry.raftlog.v1.RecordStore
-	(*Finding)(nil),               // 42: skerry.raftlog.v1.Finding
-	(*RemoveWorkspace)(nil),       // 43: skerry.raftlog.v1.RemoveWorkspace
-	(*DeclareArtifact)(nil),       // 44: skerry.raftlog.v1.DeclareArtifact
-	(*DeleteArtifact)(nil),        // 45: skerry.raftlog.v1.DeleteArtifact
-	(*UpdateArtifactCopies)(nil),  // 46: skerry.raftlog.v1.UpdateArtifactCopies
-	(*ChangeRecipe)(nil),          // 47: skerry.raftlog.v1.ChangeRecipe
-	(*AdvanceRerun)(nil),          // 48: skerry.raftlog.v1.AdvanceRerun
-	(*SettleRerun)(nil),           // 49: skerry.raftlog.v1.SettleRerun
-	(*ForgetRerun)(nil),           // 50: skerry.raftlog.v1.ForgetRerun
-	(*Artifact)(nil),              // 51: skerry.raftlog.v1.Artifact
-	(*ArtifactVersion)(nil),       // 52: skerry.raftlog.v1.ArtifactVersion
-	(*RecipeRecord)(nil),          // 53: skerry.raftlog.v1.RecipeRecord
-	(*Rerun)(nil),                 // 54: skerry.raftlog.v1.Rerun
-	(*RefusedRerun)(nil),          // 55: skerry.raftlog.v1.RefusedRerun
-	(*ArtifactUsage)(nil),         // 56: skerry.raftlog.v1.ArtifactUsage
-	(*AuthorityKey)(nil),          // 57: skerry.raftlog.v1.AuthorityKey
-	(*Authority)(nil),             // 58: skerry.raftlog.v1.Authority
-	(*JoinToken)(nil),             // 59: skerry.raftlog.v1.JoinToken
-	(*CertificateHolder)(nil),     // 60: skerry.raftlog.v1.CertificateHolder
-	(*Runner)(nil),                // 61: skerry.raftlog.v1.Runner
-	(*RecordUsage)(nil),           // 62: skerry.raftlog.v1.RecordUsage
-	(*DailyUsage)(nil),            // 63: skerry.raftlog.v1.DailyUsage
-	(*Drain)(nil),                 // 64: skerry.raftlog.v1.Drain
-	(*Agent)(nil),                 // 65: skerry.raftlog.v1.Agent
-	(*Migration)(nil),             // 66: skerry.raftlog.v1.Migration
-	(*Obstacle)(nil),              // 67: skerry.raftlog.v1.Obstacle
-	(*Deletion)(nil),              // 68: skerry.raftlog.v1.Deletion
-	(*Erasure)(nil),               // 69: skerry.raftlog.v1.Erasure
-	(*DeletionStep)(nil),          // 70: skerry.raftlog.v1.DeletionStep
-	(*Timer)(nil),                 // 71: skerry.raftlog.v1.Timer
-	(*Inbox)(nil),                 // 72: skerry.raftlog.v1.Inbox
-	(*InboxEntry)(nil),            // 73: skerry.raftlog.v1.InboxEntry
-	(*Token)(nil),                 // 74: skerry.raftlog.v1.Token
-	(*Workspace)(nil),             // 75: skerry.raftlog.v1.Workspace
-	(*Loss)(nil),                  // 76: skerry.raftlog.v1.Loss
-	(*Replica)(nil),               // 77: skerry.raftlog.v1.Replica
-	(*Branch)(nil),                // 78: skerry.raftlog.v1.Branch
-	(*GrantKey)(nil),              // 79: skerry.raftlog.v1.GrantKey
-	(*Transfer)(nil),              // 80: skerry.raftlog.v1.Transfer
-	(*Mapping)(nil),               // 81: skerry.raftlog.v1.Mapping
-	(*Counts)(nil),                // 82: skerry.raftlog.v1.Counts
-	(*Applied)(nil),               // 83: skerry.raftlog.v1.Applied
-	(*Answer)(nil),                // 84: skerry.raftlog.v1.Answer
-	(*ArtifactDeclared)(nil),      // 85: skerry.raftlog.v1.ArtifactDeclared
-	(*Counted)(nil),               // 86: skerry.raftlog.v1.Counted
-	(*Failure)(nil),               // 87: skerry.raftlog.v1.Failure
-	(*HeadsUpdated)(nil),          // 88: skerry.raftlog.v1.HeadsUpdated
-	(*SnapshotRecord)(nil),        // 89: skerry.raftlog.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),        // 90: skerry.raftlog.v1.SnapshotHeader
-	(*Record)(nil),                // 91: skerry.raftlog.v1.Record
-	(*PutRecord)(nil),             // 92: skerry.raftlog.v1.PutRecord
-	(*Pool)(nil),                  // 93: skerry.raftlog.v1.Pool
-	(*Pilot)(nil),                 // 94: skerry.raftlog.v1.Pilot
-	(*CreatePilot)(nil),           // 95: skerry.raftlog.v1.CreatePilot
-	(*MovedInstance)(nil),         // 96: skerry.raftlog.v1.MovedInstance
-	(*ImageName)(nil),             // 97: skerry.raftlog.v1.ImageName
-	(*ChangeImageNames)(nil),      // 98: skerry.raftlog.v1.ChangeImageNames
-	(*Holdings)(nil),              // 99: skerry.raftlog.v1.Holdings
-	(*Holding)(nil),               // 100: skerry.raftlog.v1.Holding
-	(*AssignUID)(nil),             // 101: skerry.raftlog.v1.AssignUID
-	(*AgentUID)(nil),              // 102: skerry.raftlog.v1.AgentUID
-	(*LocalUIDs)(nil),             // 103: skerry.raftlog.v1.LocalUIDs
-	nil,                           // 104: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 105: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	nil,                           // 106: skerry.raftlog.v1.Rerun.UnfixedEntry
-	nil,                           // 107: skerry.raftlog.v1.Runner.LabelsEntry
-	nil,                           // 108: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	(*timestamppb.Timestamp)(nil), // 109: google.protobuf.Timestamp
+	(*RunnerVolumes)(nil),         // 8: skerry.raftlog.v1.RunnerVolumes
+	(*CreateToken)(nil),           // 9: skerry.raftlog.v1.CreateToken
+	(*RevokeToken)(nil),           // 10: skerry.raftlog.v1.RevokeToken
+	(*AssignWorkspace)(nil),       // 11: skerry.raftlog.v1.AssignWorkspace
+	(*UpdateHeads)(nil),           // 12: skerry.raftlog.v1.UpdateHeads
+	(*Head)(nil),                  // 13: skerry.raftlog.v1.Head
+	(*InitAuthority)(nil),         // 14: skerry.raftlog.v1.InitAuthority
+	(*AdvanceAuthority)(nil),      // 15: skerry.raftlog.v1.AdvanceAuthority
+	(*CreateJoinToken)(nil),       // 16: skerry.raftlog.v1.CreateJoinToken
+	(*RevokeJoinToken)(nil),       // 17: skerry.raftlog.v1.RevokeJoinToken
+	(*IssueCertificate)(nil),      // 18: skerry.raftlog.v1.IssueCertificate
+	(*DenyMember)(nil),            // 19: skerry.raftlog.v1.DenyMember
+	(*MintToken)(nil),             // 20: skerry.raftlog.v1.MintToken
+	(*PruneTokens)(nil),           // 21: skerry.raftlog.v1.PruneTokens
+	(*ArchiveAgent)(nil),          // 22: skerry.raftlog.v1.ArchiveAgent
+	(*SetAgentDefaults)(nil),      // 23: skerry.raftlog.v1.SetAgentDefaults
+	(*ForkAgent)(nil),             // 24: skerry.raftlog.v1.ForkAgent
+	(*ScheduleRunner)(nil),        // 25: skerry.raftlog.v1.ScheduleRunner
+	(*RemoveRunner)(nil),          // 26: skerry.raftlog.v1.RemoveRunner
+	(*CreateTimer)(nil),           // 27: skerry.raftlog.v1.CreateTimer
+	(*CancelTimer)(nil),           // 28: skerry.raftlog.v1.CancelTimer
+	(*FireTimers)(nil),            // 29: skerry.raftlog.v1.FireTimers
+	(*RecordEnds)(nil),            // 30: skerry.raftlog.v1.RecordEnds
+	(*End)(nil),                   // 31: skerry.raftlog.v1.End
+	(*AckInbox)(nil),              // 32: skerry.raftlog.v1.AckInbox
+	(*CreateTransfer)(nil),        // 33: skerry.raftlog.v1.CreateTransfer
+	(*UpdateTransfer)(nil),        // 34: skerry.raftlog.v1.UpdateTransfer
+	(*CancelTransfer)(nil),        // 35: skerry.raftlog.v1.CancelTransfer
+	(*AddGrantKey)(nil),           // 36: skerry.raftlog.v1.AddGrantKey
+	(*SetReplication)(nil),        // 37: skerry.raftlog.v1.SetReplication
+	(*SetReplica)(nil),            // 38: skerry.raftlog.v1.SetReplica
+	(*ReassignWorkspace)(nil),     // 39: skerry.raftlog.v1.ReassignWorkspace
+	(*EndRestore)(nil),            // 40: skerry.raftlog.v1.EndRestore
+	(*UpdateBranches)(nil),        // 41: skerry.raftlog.v1.UpdateBranches
+	(*RecordStore)(nil),           // 42: skerry.raftlog.v1.RecordStore
+	(*Finding)(nil),               // 43: skerry.raftlog.v1.Finding
+	(*RemoveWorkspace)(nil),       // 44: skerry.raftlog.v1.RemoveWorkspace
+	(*DeclareArtifact)(nil),       // 45: skerry.raftlog.v1.DeclareArtifact
+	(*DeleteArtifact)(nil),        // 46: skerry.raftlog.v1.DeleteArtifact
+	(*UpdateArtifactCopies)(nil),  // 47: skerry.raftlog.v1.UpdateArtifactCopies
+	(*ChangeRecipe)(nil),          // 48: skerry.raftlog.v1.ChangeRecipe
+	(*AdvanceRerun)(nil),          // 49: skerry.raftlog.v1.AdvanceRerun
+	(*SettleRerun)(nil),           // 50: skerry.raftlog.v1.SettleRerun
+	(*ForgetRerun)(nil),           // 51: skerry.raftlog.v1.ForgetRerun
+	(*Artifact)(nil),              // 52: skerry.raftlog.v1.Artifact
+	(*ArtifactVersion)(nil),       // 53: skerry.raftlog.v1.ArtifactVersion
+	(*RecipeRecord)(nil),          // 54: skerry.raftlog.v1.RecipeRecord
+	(*Rerun)(nil),                 // 55: skerry.raftlog.v1.Rerun
+	(*RefusedRerun)(nil),          // 56: skerry.raftlog.v1.RefusedRerun
+	(*ArtifactUsage)(nil),         // 57: skerry.raftlog.v1.ArtifactUsage
+	(*AuthorityKey)(nil),          // 58: skerry.raftlog.v1.AuthorityKey
+	(*Authority)(nil),             // 59: skerry.raftlog.v1.Authority
+	(*JoinToken)(nil),             // 60: skerry.raftlog.v1.JoinToken
+	(*CertificateHolder)(nil),     // 61: skerry.raftlog.v1.CertificateHolder
+	(*Runner)(nil),                // 62: skerry.raftlog.v1.Runner
+	(*RecordUsage)(nil),           // 63: skerry.raftlog.v1.RecordUsage
+	(*DailyUsage)(nil),            // 64: skerry.raftlog.v1.DailyUsage
+	(*Drain)(nil),                 // 65: skerry.raftlog.v1.Drain
+	(*Agent)(nil),                 // 66: skerry.raftlog.v1.Agent
+	(*Migration)(nil),             // 67: skerry.raftlog.v1.Migration
+	(*Obstacle)(nil),              // 68: skerry.raftlog.v1.Obstacle
+	(*Deletion)(nil),              // 69: skerry.raftlog.v1.Deletion
+	(*Erasure)(nil),               // 70: skerry.raftlog.v1.Erasure
+	(*DeletionStep)(nil),          // 71: skerry.raftlog.v1.DeletionStep
+	(*Timer)(nil),                 // 72: skerry.raftlog.v1.Timer
+	(*Inbox)(nil),                 // 73: skerry.raftlog.v1.Inbox
+	(*InboxEntry)(nil),            // 74: skerry.raftlog.v1.InboxEntry
+	(*Token)(nil),                 // 75: skerry.raftlog.v1.Token
+	(*Workspace)(nil),             // 76: skerry.raftlog.v1.Workspace
+	(*Loss)(nil),                  // 77: skerry.raftlog.v1.Loss
+	(*Replica)(nil),               // 78: skerry.raftlog.v1.Replica
+	(*Branch)(nil),                // 79: skerry.raftlog.v1.Branch
+	(*GrantKey)(nil),              // 80: skerry.raftlog.v1.GrantKey
+	(*Transfer)(nil),              // 81: skerry.raftlog.v1.Transfer
+	(*Mapping)(nil),               // 82: skerry.raftlog.v1.Mapping
+	(*Counts)(nil),                // 83: skerry.raftlog.v1.Counts
+	(*Applied)(nil),               // 84: skerry.raftlog.v1.Applied
+	(*Answer)(nil),                // 85: skerry.raftlog.v1.Answer
+	(*ArtifactDeclared)(nil),      // 86: skerry.raftlog.v1.ArtifactDeclared
+	(*Counted)(nil),               // 87: skerry.raftlog.v1.Counted
+	(*Failure)(nil),               // 88: skerry.raftlog.v1.Failure
+	(*HeadsUpdated)(nil),          // 89: skerry.raftlog.v1.HeadsUpdated
+	(*SnapshotRecord)(nil),        // 90: skerry.raftlog.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),        // 91: skerry.raftlog.v1.SnapshotHeader
+	(*Record)(nil),                // 92: skerry.raftlog.v1.Record
+	(*PutRecord)(nil),             // 93: skerry.raftlog.v1.PutRecord
+	(*Pool)(nil),                  // 94: skerry.raftlog.v1.Pool
+	(*Pilot)(nil),                 // 95: skerry.raftlog.v1.Pilot
+	(*CreatePilot)(nil),           // 96: skerry.raftlog.v1.CreatePilot
+	(*MovedInstance)(nil),         // 97: skerry.raftlog.v1.MovedInstance
+	(*ImageName)(nil),             // 98: skerry.raftlog.v1.ImageName
+	(*ChangeImageNames)(nil),      // 99: skerry.raftlog.v1.ChangeImageNames
+	(*Holdings)(nil),              // 100: skerry.raftlog.v1.Holdings
+	(*Holding)(nil),               // 101: skerry.raftlog.v1.Holding
+	(*AssignUID)(nil),             // 102: skerry.raftlog.v1.AssignUID
+	(*AgentUID)(nil),              // 103: skerry.raftlog.v1.AgentUID
+	(*LocalUIDs)(nil),             // 104: skerry.raftlog.v1.LocalUIDs
+	nil,                           // 105: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 106: skerry.raftlog.v1.RunnerVolumes.ContentEntry
+	nil,                           // 107: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	nil,                           // 108: skerry.raftlog.v1.Rerun.UnfixedEntry
+	nil,                           // 109: skerry.raftlog.v1.Runner.LabelsEntry
+	nil,                           // 110: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	(*timestamppb.Timestamp)(nil), // 111: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	109, // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	111, // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
-	8,   // 4: skerry.raftlog.v1.Command.create_token:type_name -> skerry.raftlog.v1.CreateToken
-	9,   // 5: skerry.raftlog.v1.Command.revoke_token:type_name -> skerry.raftlog.v1.RevokeToken
-	10,  // 6: skerry.raftlog.v1.Command.assign_workspace:type_name -> skerry.raftlog.v1.AssignWorkspace
-	11,  // 7: skerry.raftlog.v1.Command.update_heads:type_name -> skerry.raftlog.v1.UpdateHeads
+	9,   // 4: skerry.raftlog.v1.Command.create_token:type_name -> skerry.raftlog.v1.CreateToken
+	10,  // 5: skerry.raftlog.v1.Command.revoke_token:type_name -> skerry.raftlog.v1.RevokeToken
+	11,  // 6: skerry.raftlog.v1.Command.assign_workspace:type_name -> skerry.raftlog.v1.AssignWorkspace
+	12,  // 7: skerry.raftlog.v1.Command.update_heads:type_name -> skerry.raftlog.v1.UpdateHeads
 	1,   // 8: skerry.raftlog.v1.Command.put_member:type_name -> skerry.raftlog.v1.PutMember
 	2,   // 9: skerry.raftlog.v1.Command.remove_member:type_name -> skerry.raftlog.v1.RemoveMember
 	3,   // 10: skerry.raftlog.v1.Command.raise_version:type_name -> skerry.raftlog.v1.RaiseVersion
-	18,  // 11: skerry.raftlog.v1.Command.deny_member:type_name -> skerry.raftlog.v1.DenyMember
-	13,  // 12: skerry.raftlog.v1.Command.init_authority:type_name -> skerry.raftlog.v1.InitAuthority
-	14,  // 13: skerry.raftlog.v1.Command.advance_authority:type_name -> skerry.raftlog.v1.AdvanceAuthority
-	15,  // 14: skerry.raftlog.v1.Command.create_join_token:type_name -> skerry.raftlog.v1.CreateJoinToken
-	16,  // 15: skerry.raftlog.v1.Command.revoke_join_token:type_name -> skerry.raftlog.v1.RevokeJoinToken
-	17,  // 16: skerry.raftlog.v1.Command.issue_certificate:type_name -> skerry.raftlog.v1.IssueCertificate
-	19,  // 17: skerry.raftlog.v1.Command.mint_token:type_name -> skerry.raftlog.v1.MintToken
-	20,  // 18: skerry.raftlog.v1.Command.prune_tokens:type_name -> skerry.raftlog.v1.PruneTokens
-	21,  // 19: skerry.raftlog.v1.Command.archive_agent:type_name -> skerry.raftlog.v1.ArchiveAgent
-	24,  // 20: skerry.raftlog.v1.Command.schedule_runner:type_name -> skerry.raftlog.v1.ScheduleRunner
-	25,  // 21: skerry.raftlog.v1.Command.remove_runner:type_name -> skerry.raftlog.v1.RemoveRunner
-	26,  // 22: skerry.raftlog.v1.Command.create_timer:type_name -> skerry.raftlog.v1.CreateTimer
-	27,  // 23: skerry.raftlog.v1.Command.cancel_timer:type_name -> skerry.raftlog.v1.CancelTimer
-	28,  // 24: skerry.raftlog.v1.Command.fire_timers:type_name -> skerry.raftlog.v1.FireTimers
-	29,  // 25: skerry.raftlog.v1.Command.record_ends:type_name -> skerry.raftlog.v1.RecordEnds
-	31,  // 26: skerry.raftlog.v1.Command.ack_inbox:type_name -> skerry.raftlog.v1.AckInbox
-	32,  // 27: skerry.raftlog.v1.Command.create_transfer:type_name -> skerry.raftlog.v1.CreateTransfer
-	33,  // 28: skerry.raftlog.v1.Command.update_transfer:type_name -> skerry.raftlog.v1.UpdateTransfer
-	34,  // 29: skerry.raftlog.v1.Command.cancel_transfer:type_name -> skerry.raftlog.v1.CancelTransfer
-	35,  // 30: skerry.raftlog.v1.Command.add_grant_key:type_name -> skerry.raftlog.v1.AddGrantKey
-	36,  // 31: skerry.raftlog.v1.Command.set_replication:type_name -> skerry.raftlog.v1.SetReplication
-	37,  // 32: skerry.raftlog.v1.Command.set_replica:type_name -> skerry.raftlog.v1.SetReplica
-	38,  // 33: skerry.raftlog.v1.Command.reassign_workspace:type_name -> skerry.raftlog.v1.ReassignWorkspace
-	39,  // 34: skerry.raftlog.v1.Command.end_restore:type_name -> skerry.raftlog.v1.EndRestore
-	40,  // 35: skerry.raftlog.v1.Command.update_branches:type_name -> skerry.raftlog.v1.UpdateBranches
-	41,  // 36: skerry.raftlog.v1.Command.record_store:type_name -> skerry.raftlog.v1.RecordStore
-	43,  // 37: skerry.raftlog.v1.Command.remove_workspace:type_name -> skerry.raftlog.v1.RemoveWorkspace
-	22,  // 38: skerry.raftlog.v1.Command.set_agent_defaults:type_name -> skerry.raftlog.v1.SetAgentDefaults
-	23,  // 39: skerry.raftlog.v1.Command.fork_agent:type_name -> skerry.raftlog.v1.ForkAgent
-	44,  // 40: skerry.raftlog.v1.Command.declare_artifact:type_name -> skerry.raftlog.v1.DeclareArtifact
-	45,  // 41: skerry.raftlog.v1.Command.delete_artifact:type_name -> skerry.raftlog.v1.DeleteArtifact
-	46,  // 42: skerry.raftlog.v1.Command.update_artifact_copies:type_name -> skerry.raftlog.v1.UpdateArtifactCopies
-	62,  // 43: skerry.raftlog.v1.Command.record_usage:type_name -> skerry.raftlog.v1.RecordUsage
-	92,  // 44: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
-	73,  // 45: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
-	68,  // 46: skerry.raftlog.v1.Command.schedule_deletion:type_name -> skerry.raftlog.v1.Deletion
-	70,  // 47: skerry.raftlog.v1.Command.undo_deletion:type_name -> skerry.raftlog.v1.DeletionStep
-	70,  // 48: skerry.raftlog.v1.Command.execute_deletion:type_name -> skerry.raftlog.v1.DeletionStep
-	70,  // 49: skerry.raftlog.v1.Command.confirm_erasure:type_name -> skerry.raftlog.v1.DeletionStep
-	93,  // 50: skerry.raftlog.v1.Command.put_pool:type_name -> skerry.raftlog.v1.Pool
-	93,  // 51: skerry.raftlog.v1.Command.delete_pool:type_name -> skerry.raftlog.v1.Pool
-	95,  // 52: skerry.raftlog.v1.Command.create_pilot:type_name -> skerry.raftlog.v1.CreatePilot
-	94,  // 53: skerry.raftlog.v1.Command.end_pilot:type_name -> skerry.raftlog.v1.Pilot
-	94,  // 54: skerry.raftlog.v1.Command.remove_pilot:type_name -> skerry.raftlog.v1.Pilot
-	78,  // 55: skerry.raftlog.v1.Command.drop_branch:type_name -> skerry.raftlog.v1.Branch
-	96,  // 56: skerry.raftlog.v1.Command.move_instance:type_name -> skerry.raftlog.v1.MovedInstance
-	47,  // 57: skerry.raftlog.v1.Command.change_recipe:type_name -> skerry.raftlog.v1.ChangeRecipe
-	98,  // 58: skerry.raftlog.v1.Command.change_image_names:type_name -> skerry.raftlog.v1.ChangeImageNames
-	48,  // 59: skerry.raftlog.v1.Command.advance_rerun:type_name -> skerry.raftlog.v1.AdvanceRerun
-	49,  // 60: skerry.raftlog.v1.Command.settle_rerun:type_name -> skerry.raftlog.v1.SettleRerun
-	50,  // 61: skerry.raftlog.v1.Command.forget_rerun:type_name -> skerry.raftlog.v1.ForgetRerun
-	101, // 62: skerry.raftlog.v1.Command.assign_uid:type_name -> skerry.raftlog.v1.AssignUID
+	19,  // 11: skerry.raftlog.v1.Command.deny_member:type_name -> skerry.raftlog.v1.DenyMember
+	14,  // 12: skerry.raftlog.v1.Command.init_authority:type_name -> skerry.raftlog.v1.InitAuthority
+	15,  // 13: skerry.raftlog.v1.Command.advance_authority:type_name -> skerry.raftlog.v1.AdvanceAuthority
+	16,  // 14: skerry.raftlog.v1.Command.create_join_token:type_name -> skerry.raftlog.v1.CreateJoinToken
+	17,  // 15: skerry.raftlog.v1.Command.revoke_join_token:type_name -> skerry.raftlog.v1.RevokeJoinToken
+	18,  // 16: skerry.raftlog.v1.Command.issue_certificate:type_name -> skerry.raftlog.v1.IssueCertificate
+	20,  // 17: skerry.raftlog.v1.Command.mint_token:type_name -> skerry.raftlog.v1.MintToken
+	21,  // 18: skerry.raftlog.v1.Command.prune_tokens:type_name -> skerry.raftlog.v1.PruneTokens
+	22,  // 19: skerry.raftlog.v1.Command.archive_agent:type_name -> skerry.raftlog.v1.ArchiveAgent
+	25,  // 20: skerry.raftlog.v1.Command.schedule_runner:type_name -> skerry.raftlog.v1.ScheduleRunner
+	26,  // 21: skerry.raftlog.v1.Command.remove_runner:type_name -> skerry.raftlog.v1.RemoveRunner
+	27,  // 22: skerry.raftlog.v1.Command.create_timer:type_name -> skerry.raftlog.v1.CreateTimer
+	28,  // 23: skerry.raftlog.v1.Command.cancel_timer:type_name -> skerry.raftlog.v1.CancelTimer
+	29,  // 24: skerry.raftlog.v1.Command.fire_timers:type_name -> skerry.raftlog.v1.FireTimers
+	30,  // 25: skerry.raftlog.v1.Command.record_ends:type_name -> skerry.raftlog.v1.RecordEnds
+	32,  // 26: skerry.raftlog.v1.Command.ack_inbox:type_name -> skerry.raftlog.v1.AckInbox
+	33,  // 27: skerry.raftlog.v1.Command.create_transfer:type_name -> skerry.raftlog.v1.CreateTransfer
+	34,  // 28: skerry.raftlog.v1.Command.update_transfer:type_name -> skerry.raftlog.v1.UpdateTransfer
+	35,  // 29: skerry.raftlog.v1.Command.cancel_transfer:type_name -> skerry.raftlog.v1.CancelTransfer
+	36,  // 30: skerry.raftlog.v1.Command.add_grant_key:type_name -> skerry.raftlog.v1.AddGrantKey
+	37,  // 31: skerry.raftlog.v1.Command.set_replication:type_name -> skerry.raftlog.v1.SetReplication
+	38,  // 32: skerry.raftlog.v1.Command.set_replica:type_name -> skerry.raftlog.v1.SetReplica
+	39,  // 33: skerry.raftlog.v1.Command.reassign_workspace:type_name -> skerry.raftlog.v1.ReassignWorkspace
+	40,  // 34: skerry.raftlog.v1.Command.end_restore:type_name -> skerry.raftlog.v1.EndRestore
+	41,  // 35: skerry.raftlog.v1.Command.update_branches:type_name -> skerry.raftlog.v1.UpdateBranches
+	42,  // 36: skerry.raftlog.v1.Command.record_store:type_name -> skerry.raftlog.v1.RecordStore
+	44,  // 37: skerry.raftlog.v1.Command.remove_workspace:type_name -> skerry.raftlog.v1.RemoveWorkspace
+	23,  // 38: skerry.raftlog.v1.Command.set_agent_defaults:type_name -> skerry.raftlog.v1.SetAgentDefaults
+	24,  // 39: skerry.raftlog.v1.Command.fork_agent:type_name -> skerry.raftlog.v1.ForkAgent
+	45,  // 40: skerry.raftlog.v1.Command.declare_artifact:type_name -> skerry.raftlog.v1.DeclareArtifact
+	46,  // 41: skerry.raftlog.v1.Command.delete_artifact:type_name -> skerry.raftlog.v1.DeleteArtifact
+	47,  // 42: skerry.raftlog.v1.Command.update_artifact_copies:type_name -> skerry.raftlog.v1.UpdateArtifactCopies
+	63,  // 43: skerry.raftlog.v1.Command.record_usage:type_name -> skerry.raftlog.v1.RecordUsage
+	93,  // 44: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
+	74,  // 45: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
+	69,  // 46: skerry.raftlog.v1.Command.schedule_deletion:type_name -> skerry.raftlog.v1.Deletion
+	71,  // 47: skerry.raftlog.v1.Command.undo_deletion:type_name -> skerry.raftlog.v1.DeletionStep
+	71,  // 48: skerry.raftlog.v1.Command.execute_deletion:type_name -> skerry.raftlog.v1.DeletionStep
+	71,  // 49: skerry.raftlog.v1.Command.confirm_erasure:type_name -> skerry.raftlog.v1.DeletionStep
+	94,  // 50: skerry.raftlog.v1.Command.put_pool:type_name -> skerry.raftlog.v1.Pool
+	94,  // 51: skerry.raftlog.v1.Command.delete_pool:type_name -> skerry.raftlog.v1.Pool
+	96,  // 52: skerry.raftlog.v1.Command.create_pilot:type_name -> skerry.raftlog.v1.CreatePilot
+	95,  // 53: skerry.raftlog.v1.Command.end_pilot:type_name -> skerry.raftlog.v1.Pilot
+	95,  // 54: skerry.raftlog.v1.Command.remove_pilot:type_name -> skerry.raftlog.v1.Pilot
+	79,  // 55: skerry.raftlog.v1.Command.drop_branch:type_name -> skerry.raftlog.v1.Branch
+	97,  // 56: skerry.raftlog.v1.Command.move_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	48,  // 57: skerry.raftlog.v1.Command.change_recipe:type_name -> skerry.raftlog.v1.ChangeRecipe
+	99,  // 58: skerry.raftlog.v1.Command.change_image_names:type_name -> skerry.raftlog.v1.ChangeImageNames
+	49,  // 59: skerry.raftlog.v1.Command.advance_rerun:type_name -> skerry.raftlog.v1.AdvanceRerun
+	50,  // 60: skerry.raftlog.v1.Command.settle_rerun:type_name -> skerry.raftlog.v1.SettleRerun
+	51,  // 61: skerry.raftlog.v1.Command.forget_rerun:type_name -> skerry.raftlog.v1.ForgetRerun
+	102, // 62: skerry.raftlog.v1.Command.assign_uid:type_name -> skerry.raftlog.v1.AssignUID
 	4,   // 63: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	109, // 64: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	109, // 65: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	104, // 66: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	99,  // 67: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
-	74,  // 68: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 69: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	57,  // 70: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	57,  // 71: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	59,  // 72: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	60,  // 73: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	74,  // 74: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	109, // 75: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	19,  // 76: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
-	75,  // 77: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
-	105, // 78: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	54,  // 79: skerry.raftlog.v1.ForkAgent.rerun:type_name -> skerry.raftlog.v1.Rerun
-	64,  // 80: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	71,  // 81: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	30,  // 82: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	80,  // 83: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	82,  // 84: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	79,  // 85: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	77,  // 86: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	77,  // 87: skerry.raftlog.v1.ReassignWorkspace.backup:type_name -> skerry.raftlog.v1.Replica
-	12,  // 88: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 89: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	42,  // 90: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	77,  // 91: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	52,  // 92: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	52,  // 93: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
-	109, // 94: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	109, // 95: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	53,  // 96: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
-	106, // 97: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
-	54,  // 98: skerry.raftlog.v1.RefusedRerun.rerun:type_name -> skerry.raftlog.v1.Rerun
-	57,  // 99: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	109, // 100: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	109, // 101: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	109, // 102: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	109, // 103: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	109, // 104: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	109, // 105: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	109, // 106: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	109, // 107: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	107, // 108: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	109, // 109: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	64,  // 110: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	99,  // 111: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
-	63,  // 112: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
-	109, // 113: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	109, // 114: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	109, // 115: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	66,  // 116: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
-	109, // 117: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	109, // 118: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	108, // 119: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	54,  // 120: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
-	55,  // 121: skerry.raftlog.v1.Agent.refused_reruns:type_name -> skerry.raftlog.v1.RefusedRerun
-	67,  // 122: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
-	109, // 123: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
-	69,  // 124: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
-	109, // 125: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	109, // 126: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	109, // 127: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	109, // 128: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	109, // 129: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	109, // 130: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 131: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	109, // 132: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	77,  // 133: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	77,  // 134: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	76,  // 135: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	77,  // 136: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	77,  // 137: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	109, // 138: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	109, // 139: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	109, // 140: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	81,  // 141: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	82,  // 142: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	109, // 143: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	109, // 144: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	109, // 145: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	109, // 146: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	87,  // 147: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	61,  // 148: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	74,  // 149: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	75,  // 150: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	90,  // 151: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	88,  // 152: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 153: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	60,  // 154: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	58,  // 155: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	59,  // 156: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	65,  // 157: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	71,  // 158: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	86,  // 159: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	80,  // 160: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	78,  // 161: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	85,  // 162: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	51,  // 163: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	68,  // 164: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
-	51,  // 165: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	52,  // 166: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	90,  // 167: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	61,  // 168: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	65,  // 169: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	74,  // 170: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	75,  // 171: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	83,  // 172: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 173: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	60,  // 174: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	58,  // 175: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	59,  // 176: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	71,  // 177: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	72,  // 178: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	73,  // 179: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	80,  // 180: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	78,  // 181: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	51,  // 182: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	52,  // 183: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	56,  // 184: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	63,  // 185: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
-	91,  // 186: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
-	93,  // 187: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
-	94,  // 188: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
-	68,  // 189: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
-	96,  // 190: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
-	97,  // 191: skerry.raftlog.v1.SnapshotRecord.image_name:type_name -> skerry.raftlog.v1.ImageName
-	102, // 192: skerry.raftlog.v1.SnapshotRecord.agent_uid:type_name -> skerry.raftlog.v1.AgentUID
-	103, // 193: skerry.raftlog.v1.SnapshotRecord.local_uids:type_name -> skerry.raftlog.v1.LocalUIDs
-	79,  // 194: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	109, // 195: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
-	109, // 196: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
-	109, // 197: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
-	109, // 198: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
-	91,  // 199: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
-	94,  // 200: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
-	109, // 201: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
-	109, // 202: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
-	94,  // 203: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
-	59,  // 204: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
-	95,  // 205: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
-	109, // 206: skerry.raftlog.v1.ImageName.changed:type_name -> google.protobuf.Timestamp
-	109, // 207: skerry.raftlog.v1.ImageName.imports_until:type_name -> google.protobuf.Timestamp
-	97,  // 208: skerry.raftlog.v1.ChangeImageNames.given:type_name -> skerry.raftlog.v1.ImageName
-	97,  // 209: skerry.raftlog.v1.ChangeImageNames.deleted:type_name -> skerry.raftlog.v1.ImageName
-	97,  // 210: skerry.raftlog.v1.ChangeImageNames.imported:type_name -> skerry.raftlog.v1.ImageName
-	97,  // 211: skerry.raftlog.v1.ChangeImageNames.expired:type_name -> skerry.raftlog.v1.ImageName
-	100, // 212: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
-	213, // [213:213] is the sub-list for method output_type
-	213, // [213:213] is the sub-list for method input_type
-	213, // [213:213] is the sub-list for extension type_name
-	213, // [213:213] is the sub-list for extension extendee
-	0,   // [0:213] is the sub-list for field type_name
+	111, // 64: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	111, // 65: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	105, // 66: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	100, // 67: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
+	8,   // 68: skerry.raftlog.v1.SetRunnerState.volumes:type_name -> skerry.raftlog.v1.RunnerVolumes
+	106, // 69: skerry.raftlog.v1.RunnerVolumes.content:type_name -> skerry.raftlog.v1.RunnerVolumes.ContentEntry
+	75,  // 70: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	13,  // 71: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	58,  // 72: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	58,  // 73: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	60,  // 74: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	61,  // 75: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	75,  // 76: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	111, // 77: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	20,  // 78: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
+	76,  // 79: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
+	107, // 80: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	55,  // 81: skerry.raftlog.v1.ForkAgent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	65,  // 82: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	72,  // 83: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	31,  // 84: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	81,  // 85: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	83,  // 86: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	80,  // 87: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	78,  // 88: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	78,  // 89: skerry.raftlog.v1.ReassignWorkspace.backup:type_name -> skerry.raftlog.v1.Replica
+	13,  // 90: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	13,  // 91: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	43,  // 92: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	78,  // 93: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	53,  // 94: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	53,  // 95: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
+	111, // 96: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	111, // 97: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	54,  // 98: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
+	108, // 99: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
+	55,  // 100: skerry.raftlog.v1.RefusedRerun.rerun:type_name -> skerry.raftlog.v1.Rerun
+	58,  // 101: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	111, // 102: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	111, // 103: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	111, // 104: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	111, // 105: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	111, // 106: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	111, // 107: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	111, // 108: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	111, // 109: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	109, // 110: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	111, // 111: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	65,  // 112: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	100, // 113: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
+	8,   // 114: skerry.raftlog.v1.Runner.volumes:type_name -> skerry.raftlog.v1.RunnerVolumes
+	64,  // 115: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
+	111, // 116: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	111, // 117: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	111, // 118: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	67,  // 119: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
+	111, // 120: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	111, // 121: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	110, // 122: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	55,  // 123: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	56,  // 124: skerry.raftlog.v1.Agent.refused_reruns:type_name -> skerry.raftlog.v1.RefusedRerun
+	68,  // 125: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
+	111, // 126: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
+	70,  // 127: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
+	111, // 128: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	111, // 129: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	111, // 130: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	111, // 131: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	111, // 132: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	111, // 133: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	13,  // 134: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	111, // 135: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	78,  // 136: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	78,  // 137: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	77,  // 138: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	78,  // 139: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	78,  // 140: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	111, // 141: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	111, // 142: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	111, // 143: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	82,  // 144: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	83,  // 145: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	111, // 146: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	111, // 147: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	111, // 148: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	111, // 149: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	88,  // 150: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	62,  // 151: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	75,  // 152: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	76,  // 153: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	91,  // 154: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	89,  // 155: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 156: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	61,  // 157: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	59,  // 158: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	60,  // 159: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	66,  // 160: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	72,  // 161: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	87,  // 162: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	81,  // 163: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	79,  // 164: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	86,  // 165: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	52,  // 166: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	69,  // 167: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
+	52,  // 168: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	53,  // 169: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	91,  // 170: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	62,  // 171: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	66,  // 172: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	75,  // 173: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	76,  // 174: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	84,  // 175: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 176: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	61,  // 177: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	59,  // 178: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	60,  // 179: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	72,  // 180: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	73,  // 181: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	74,  // 182: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	81,  // 183: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	79,  // 184: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	52,  // 185: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	53,  // 186: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	57,  // 187: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	64,  // 188: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
+	92,  // 189: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	94,  // 190: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
+	95,  // 191: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
+	69,  // 192: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
+	97,  // 193: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	98,  // 194: skerry.raftlog.v1.SnapshotRecord.image_name:type_name -> skerry.raftlog.v1.ImageName
+	103, // 195: skerry.raftlog.v1.SnapshotRecord.agent_uid:type_name -> skerry.raftlog.v1.AgentUID
+	104, // 196: skerry.raftlog.v1.SnapshotRecord.local_uids:type_name -> skerry.raftlog.v1.LocalUIDs
+	80,  // 197: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	111, // 198: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
+	111, // 199: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
+	111, // 200: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
+	111, // 201: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
+	92,  // 202: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
+	95,  // 203: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
+	111, // 204: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
+	111, // 205: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
+	95,  // 206: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
+	60,  // 207: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
+	96,  // 208: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
+	111, // 209: skerry.raftlog.v1.ImageName.changed:type_name -> google.protobuf.Timestamp
+	111, // 210: skerry.raftlog.v1.ImageName.imports_until:type_name -> google.protobuf.Timestamp
+	98,  // 211: skerry.raftlog.v1.ChangeImageNames.given:type_name -> skerry.raftlog.v1.ImageName
+	98,  // 212: skerry.raftlog.v1.ChangeImageNames.deleted:type_name -> skerry.raftlog.v1.ImageName
+	98,  // 213: skerry.raftlog.v1.ChangeImageNames.imported:type_name -> skerry.raftlog.v1.ImageName
+	98,  // 214: skerry.raftlog.v1.ChangeImageNames.expired:type_name -> skerry.raftlog.v1.ImageName
+	101, // 215: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
+	216, // [216:216] is the sub-list for method output_type
+	216, // [216:216] is the sub-list for method input_type
+	216, // [216:216] is the sub-list for extension type_name
+	216, // [216:216] is the sub-list for extension extendee
+	0,   // [0:216] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -11168,15 +11244,15 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_AssignUid)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[7].OneofWrappers = []any{}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[47].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[48].OneofWrappers = []any{
 		(*ChangeRecipe_Keep)(nil),
 		(*ChangeRecipe_Missing)(nil),
 		(*ChangeRecipe_Share)(nil),
 		(*ChangeRecipe_Release)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[54].OneofWrappers = []any{}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[61].OneofWrappers = []any{}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[84].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[55].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[62].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[85].OneofWrappers = []any{
 		(*Answer_Failure)(nil),
 		(*Answer_Runner)(nil),
 		(*Answer_Token)(nil),
@@ -11196,7 +11272,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Answer_Artifact)(nil),
 		(*Answer_Deletion)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[89].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[90].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Runner)(nil),
 		(*SnapshotRecord_Agent)(nil),
@@ -11225,14 +11301,14 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_AgentUid)(nil),
 		(*SnapshotRecord_LocalUids)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[92].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[93].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   109,
+			NumMessages:   111,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
