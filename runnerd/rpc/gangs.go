@@ -96,7 +96,7 @@ func (s *submitter) makeRank(ctx context.Context, req connect.AnyRequest, record
 	case *skerryv1.SubmitJobRequest:
 		request.Request = &skerryv1.HeldRequest_Job{Job: m}
 	}
-	if s.allocation == nil { // pilots have equal defaults, and refuse a named limit that passes their job's end
+	if !s.hasDeadline() { // pilots have equal defaults, and refuse a named limit that passes their job's end
 		request = withTimeout(request, need.TimeoutS)
 	}
 	if l.Rank.Request, err = proto.Marshal(request); err != nil {
@@ -116,4 +116,13 @@ func withTimeout(request *skerryv1.HeldRequest, seconds uint32) *skerryv1.HeldRe
 		options.TimeoutS = seconds
 	}
 	return request
+}
+
+// hasDeadline reports whether the runner is a pilot whose job has a time limit.
+func (s *submitter) hasDeadline() bool {
+	if s.allocation == nil {
+		return false
+	}
+	status, _ := s.allocation.Status()
+	return status.GetCutoff() != nil
 }

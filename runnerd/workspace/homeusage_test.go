@@ -33,3 +33,20 @@ func TestThePersistentHomeOfAnotherRunnerCountsOnlyDuringAVisit(t *testing.T) {
 	// An admin has removed the home, and its files with it.
 	check("settled", nil, false, homelimits.Usage{})
 }
+
+func TestAVisitorsGrowthCountsEvenIfTheDiskShowsNone(t *testing.T) {
+	w := newBed(t).workspace(t)
+	if err := w.setLeftAtHome(t.Context(), homelimits.Usage{Bytes: 900 << 30}); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.SetHomeLimits(t.Context(), &skerryv1.WorkspaceLimits{WorkspaceBytes: 900<<30 + 64<<20}); err != nil {
+		t.Fatal(err)
+	}
+	if c := commit(t, w, "execution:empty"); c.Over != nil {
+		t.Fatalf("over %+v", c.Over)
+	}
+	shell(t, w, "truncate -s 65M sparse")
+	if commit(t, w, "execution:sparse").Over == nil {
+		t.Error("the workspace is within its quota")
+	}
+}

@@ -57,8 +57,13 @@ type meter struct {
 	over  atomic.Pointer[Over] // at the last measure
 }
 
-// passed returns the quota that a tree passes, or nil.
-func (m *meter) passed(s cas.TreeStats) *Over { return m.limits().Quota.over(s) }
+// passed returns the quota that a tree passes together with what a visitor has left at home, or nil.
+func (m *meter) passed(s cas.TreeStats) *Over {
+	left := m.leftAtHome()
+	s.Bytes += left.Bytes
+	s.Files += left.Entries
+	return m.limits().Quota.over(s)
+}
 
 // usage shows a tree against the quota.
 func (m *meter) usage(s cas.TreeStats) *skerryv1.WorkspaceUsage {
