@@ -8,9 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/base/input"
-	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
-	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -190,34 +188,4 @@ func (v *visitor) anchor(ws *raftlogv1.Workspace, s *stay) string {
 		return "its workspace has files that are not in its snapshot: " + head.GetDetail()
 	}
 	return ""
-}
-
-// goHome ends a visit that has no further use. It reports whether it is doing so, and needs mu.
-func (v *visitor) goHome(ctx context.Context, view state.Reader, l *visitLine) bool {
-	ws, s, home := l.ws, l.stay, l.ws.GetVisitHome()
-	if home == "" || v.links.Open(home) == nil || s.failure(home) != nil {
-		return false
-	}
-	there := v.links.Get(ws.GetRunner())
-	switch {
-	case ws.GetLost():
-		return view.Runner(ws.GetRunner()) == nil && v.jobs.start(ctx, ws.GetId(), func() error { return v.workspaces.Recover(ctx, ws, home) }) != nil
-	case ws.GetRestore() != nil:
-		stuck := view.Runner(ws.GetRunner()).GetState() != skerryv1.RunnerUp || s.failure(ws.GetRunner()) != nil || ws.GetHead().GetDetail() != ""
-		return stuck && ws.GetRestore().GetVisit() && v.jobs.start(ctx, ws.GetId(), func() error { return v.move(ctx, ws, s, home) }) != nil
-	case there == nil || l.running || v.anchor(ws, s) != "":
-		return false
-	}
-	schedule := links.Schedule(view.Runner(ws.GetRunner()), there)
-	wanted := s.recalls > 0 || routing.Migrating(view.Runner(home)) || schedule != "" && schedule != skerryv1.RunnerCordoned
-	lingers := time.Since(s.idleSince) < linger && !v.finder.placer.TestVisits.Return()
-	stillUseful := len(l.waiting) > 0 || lingers
-	if stillUseful && !wanted {
-		return false
-	}
-	if !s.ready(home) {
-		v.copyAhead(ctx, ws, s, home)
-		return wanted
-	}
-	return v.jobs.start(ctx, ws.GetId(), func() error { return v.move(ctx, ws, s, home) }) != nil
 }
