@@ -107,6 +107,12 @@ func TestTheInboxNamesTheCommandsWhoseResultsAreLost(t *testing.T) {
 	})
 	ws := s.workspace(ann)
 
+	// These records fill more than one page of a list.
+	s.stay(s.agentOn("bob", "r1"))
+	for range 205 {
+		ann.Start(t, "true", onChips(1))
+	}
+
 	s.Crash("r2")
 	removed := devtest.Succeed(t, s.CA.Runners.RemoveRunner, &skerryv1.RemoveRunnerRequest{Runner: "r2", Force: true})
 	if len(removed.LostWorkspaces) > 0 || !strings.Contains(strings.Join(removed.Losses, "\n"), "return to their homes") {
@@ -114,6 +120,18 @@ func TestTheInboxNamesTheCommandsWhoseResultsAreLost(t *testing.T) {
 	}
 	s.awaitEntry(token, "workspace_restored", ws.Id, "are lost, even the results of commands that completed")
 	s.awaitEntry(token, "workspace_restored", ws.Id, "if you need their files: "+tooLarge.Id)
+}
+
+func TestALostCommandNamesTheRunnerThatHadIt(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "", chips(0, ""), chips(1, ""))
+	ann := s.agentOn("ann", "r1")
+	training, _ := s.train(ann)
+	s.Crash("r2")
+	devtest.Succeed(t, s.CA.Runners.RemoveRunner, &skerryv1.RemoveRunnerRequest{Runner: "r2", Force: true})
+	if e := s.awaitState(ann, training.Id, skerryv1.StateUnknown); e.Runner != "r2" {
+		t.Errorf("the lost command is %v", e)
+	}
 }
 
 // recordsAtHome lists the completed executions of all agents that a runner has.

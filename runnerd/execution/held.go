@@ -59,6 +59,14 @@ func (h *HeldRecords) End(ctx context.Context, id, state string, verdict *skerry
 	if err != nil {
 		return err
 	}
+	held, err := h.journal.HeldEntry(ctx, id)
+	if err != nil && !errors.Is(err, journal.ErrNotFound) {
+		return err
+	}
+	visited := held.GetPilot() != "" && held.Defaults != nil // a pool's request has no defaults
+	if visited && state == skerryv1.StateUnknown {
+		r.Runner = held.GetPilot()
+	}
 	r.State, r.Verdict, r.Stdout, r.Stderr = state, verdict, &skerryv1.Output{}, &skerryv1.Output{}
 	r.Times.Ended = timestamppb.New(h.now())
 	return h.journal.Import(ctx, r)

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -83,15 +84,25 @@ func (j *Journal) AcceptHeld(ctx context.Context, a Accepted) (first string, err
 
 // Held lists held executions after an id, oldest first.
 func (j *Journal) Held(ctx context.Context, after string, limit int) ([]*skerryv1.Held, error) {
-	scan := func(row scanner) (*skerryv1.Held, error) {
-		var entry []byte
-		var pilot string
-		held := &skerryv1.Held{}
-		err := errors.Join(row.Scan(&entry, &pilot), proto.Unmarshal(entry, held))
-		held.Pilot = pilot
-		return held, err
+	return query(ctx, j, scanHeld, "SELECT entry, pilot FROM held WHERE id > ? ORDER BY id LIMIT ?", after, limit)
+}
+
+// HeldEntry returns one held execution, or ErrNotFound.
+func (j *Journal) HeldEntry(ctx context.Context, id string) (*skerryv1.Held, error) {
+	found, err := query(ctx, j, scanHeld, "SELECT entry, pilot FROM held WHERE id = ?", id)
+	if err != nil || len(found) == 0 {
+		return nil, cmp.Or(err, ErrNotFound)
 	}
-	return query(ctx, j, scan, "SELECT entry, pilot FROM held WHERE id > ? ORDER BY id LIMIT ?", after, limit)
+	return found[0], nil
+}
+
+func scanHeld(row scanner) (*skerryv1.Held, error) {
+	var entry []byte
+	var pilot string
+	held := &skerryv1.Held{}
+	err := errors.Join(row.Scan(&entry, &pilot), proto.Unmarshal(entry, held))
+	held.Pilot = pilot
+	return held, err
 }
 
 // AssignHeld records the pilot of a held execution, or none, and returns its request.
