@@ -56,6 +56,9 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 		Interactive: l.Input != nil, Terminal: l.Input != nil && l.Input.Terminal != nil}
 	var w *workspace.Workspace
 	if o.GetInstance() == "" {
+		if checksOnlyOptions(req.Header(), o.GetIdempotencyKey()) {
+			return nil, s.checkOptions(ctx, req.Header(), o, &l, command)
+		}
 		if w, err = workspaceOf(ctx, s.workspaces, req.Header()); err != nil {
 			return nil, err
 		}

@@ -45,6 +45,9 @@ func (s npuCalls) SubmitJob(ctx context.Context, req *connect.Request[skerryv1.S
 	if err := checkKey("idempotencyKey", m.IdempotencyKey); err != nil {
 		return nil, err
 	}
+	if checksOnlyOptions(req.Header(), m.IdempotencyKey) {
+		return nil, s.checkOptions(ctx, req.Header(), m)
+	}
 	w, err := workspaceOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
@@ -76,8 +79,8 @@ func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.
 	if err != nil {
 		return none, err
 	}
-	if m.Priority < -mostPriority || m.Priority > mostPriority {
-		return none, problem.Invalid("priority", "use -10 to 10; 0 is usual", "is %d", m.Priority)
+	if err := checkPriority(m.Priority); err != nil {
+		return none, err
 	}
 	maxTimeout := cmp.Or(homeDefaults(h).GetMaxTimeout().AsDuration(), s.current().MaxTimeout)
 	l := execution.Launch{Timeout: min(work.TimeLimit, maxTimeout), Job: &execution.Job{Files: maps.Clone(work.Files), Assets: map[string]string{}, Hosts: work.Network.Allow, Grace: work.Grace}}
@@ -118,6 +121,13 @@ func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.
 	record.Workload = &skerryv1.WorkloadUse{WorkloadId: work.ID, ConfigPath: m.ConfigPath, Outputs: work.Outputs, OutputList: work.OutputList}
 	err = s.submitter.applyOptions(ctx, submission{h, w, m, "", "", &l, record.Command})
 	return l, err
+}
+
+func checkPriority(priority int32) error {
+	if priority < -mostPriority || priority > mostPriority {
+		return problem.Invalid("priority", "use -10 to 10; 0 is usual", "is %d", priority)
+	}
+	return nil
 }
 
 func (s npuCalls) workload(id string) (*manifest.Workload, error) {

@@ -76,6 +76,11 @@ func (s *submitter) applyOptions(ctx context.Context, sub submission) error {
 	if err == nil {
 		err = s.applyHomeTerms(ctx, sub)
 	}
+	return sub.noteDefault(err)
+}
+
+// noteDefault adds to the refusal of an option that the caller has not set it.
+func (sub submission) noteDefault(err error) error {
 	if p, ok := errors.AsType[*problem.Error](err); ok {
 		for name := range strings.SplitSeq(sub.header.Get(skerryv1.HeaderDefaulted), ",") {
 			if name != "" && strings.EqualFold(p.Field, sub.prefix+strings.ReplaceAll(name, "_", "")) {

@@ -171,7 +171,7 @@ func (x runnerExecutor) start(ctx context.Context, l launch) (*started, error) {
 	}
 	need, path, refusal := x.admit(inGate, l, to)
 	if path.Held {
-		refusal = cmp.Or(refusal, x.refuseHeld(inGate, l, to, path.Checkable))
+		refusal = cmp.Or(refusal, x.refuseHeld(inGate, l, to, path))
 		if refusal == nil {
 			need.Revision, refusal = x.router.environments().headOf(inGate, *l.environment())
 		}

@@ -36,6 +36,8 @@ type Admission struct {
 	Held bool
 	// Checkable says that this runner could run it, and so can tell whether it is valid.
 	Checkable bool
+	// MayReturn says that its workspace is away, and that the home could run it.
+	MayReturn bool
 	// Unused, if set, frees the chips that were promised to a command which no longer needs them.
 	Unused func()
 }
@@ -101,44 +103,6 @@ func (x runnerExecutor) hold(ctx context.Context, l launch, ws *raftlogv1.Worksp
 		return nil, err
 	}
 	return x.executions.awaitHeld(ctx, l, ws, id, until), nil
-}
-
-// refuseHeld returns the error that a command would get if it went straight to its runner.
-func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, checkable bool) error {
-	home, err := x.router.Reach(&raftlogv1.Workspace{Agent: to.Workspace.GetAgent(), Runner: state.HomeOf(to.Workspace)})
-	if err != nil {
-		return err
-	}
-	end, err := x.router.beginStart(&home, false)
-	if err != nil {
-		return err
-	}
-	end()
-	if !checkable || WhyOnlyKnown(ctx) != "" {
-		return nil
-	}
-	if image := l.options().GetImage(); image != "" {
-		if err := x.router.Images(ctx, to, image); err != nil {
-			return err
-		}
-	}
-	return l.checkAt(ctx, to)
-}
-
-// checkAt returns the error for which a runner would refuse a launch. It starts nothing.
-func (l launch) checkAt(ctx context.Context, to Target) error {
-	l.body = proto.CloneOf(l.body)
-	if opts := l.options(); opts != nil {
-		to.defaulted = defaults.Apply(auth.Caller(ctx).Agent, opts)
-		opts.IdempotencyKey = ""
-		if l.body.GetCommand() != nil {
-			opts.ShellMode = "" // it has no shell
-		}
-	} else {
-		l.body.GetJob().IdempotencyKey = ""
-	}
-	_, err := knownAt(to, func(at Target) (*started, error) { return l.send(ctx, at, Reads) }) // without a key, it only checks
-	return err
 }
 
 // RouteWrite is RouteSelector for a call that may change files. Unless that is concurrent, it

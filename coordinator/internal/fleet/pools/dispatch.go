@@ -46,11 +46,12 @@ func (d *dispatcher) send(ctx context.Context, e *entry, ws *raftlogv1.Workspace
 		d.queue.release(e, unverified, pilot)
 		return err
 	}
-	switch err = d.sendAsAgent(ctx, e, ws, req); {
+	atRunner, err := d.sendAsAgent(ctx, e, ws, req)
+	switch {
 	case err == nil:
 		d.queue.release(e, sent, pilot)
 		return nil
-	case refused(err) && d.triesElsewhere(e, ws, err):
+	case refused(err) && atRunner && d.triesElsewhere(e, ws, err):
 	case refused(err):
 		if err = d.queue.refuse(ctx, e, changing, err); err == nil {
 			return nil
@@ -60,25 +61,11 @@ func (d *dispatcher) send(ctx context.Context, e *entry, ws *raftlogv1.Workspace
 	return err
 }
 
-// triesElsewhere notes a permanent runner's refusal, and reports whether another may be asked.
-// The reports do not show all that a runner can lack, such as an image or disk space.
-func (d *dispatcher) triesElsewhere(e *entry, ws *raftlogv1.Workspace, refusal error) bool {
-	d.queue.mu.Lock()
-	defer d.queue.mu.Unlock()
-	if !connect.IsWireError(refusal) || d.store.Read().PoolRunner(ws.GetRunner()) || len(e.misfits) >= maxMisfits {
-		return false
-	}
-	if e.misfits == nil {
-		e.misfits = map[string]bool{}
-	}
-	e.misfits[ws.GetRunner()], e.misfit, e.choices = true, refusal, nil
-	return true
-}
-
-func (d *dispatcher) sendAsAgent(ctx context.Context, e *entry, ws *raftlogv1.Workspace, req *skerryv1.HeldRequest) error {
+// sendAsAgent also reports whether the agent's token and quota have let the request go to the runner.
+func (d *dispatcher) sendAsAgent(ctx context.Context, e *entry, ws *raftlogv1.Workspace, req *skerryv1.HeldRequest) (atRunner bool, err error) {
 	view := d.store.Read()
 	if !auth.Valid(view.Token(e.GetTokenId()), d.store.Now()) {
-		return auth.Unauthenticated("the token was revoked or has expired")
+		return false, auth.Unauthenticated("the token was revoked or has expired")
 	}
 	caller := auth.IdentityOf(view, view.Token(e.GetTokenId()), e.GetDelegated())
 	if e.Defaults != nil && caller.Agent != nil { // the agent may have changed them while the command waited
@@ -94,9 +81,9 @@ func (d *dispatcher) sendAsAgent(ctx context.Context, e *entry, ws *raftlogv1.Wo
 		procedure, message = rpc.ExecutionServiceRunCommandProcedure, req.GetCommand()
 	}
 	if refusal := d.checkQuota(ctx, procedure, message); refusal != nil {
-		return refusal
+		return false, refusal
 	}
-	return d.router.SendHeld(ctx, ws, e.GetId(), req, d.finder.terms(caller, ws, e.Held))
+	return true, d.router.SendHeld(ctx, ws, e.GetId(), req, d.finder.terms(caller, ws, e.Held))
 }
 
 // refused reports whether an error says that the request did not start and never will.

@@ -180,7 +180,7 @@ func (f *fleet) waitingFor(e *entry) wait {
 	case e.phase > changing:
 		return wait{waitreason.Starting, "pilot " + e.pilot}
 	case e.obstacle.text != "":
-		return e.obstacle
+		return wait{e.obstacle.reason, e.obstacle.text + e.describeRefusals()}
 	case permanent:
 		return wait{waitreason.Starting, "its turn in the cluster's queue"}
 	case e.pool == "":

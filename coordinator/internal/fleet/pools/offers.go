@@ -31,7 +31,7 @@ func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e 
 	ws, s, home := l.ws, l.stay, state.HomeOf(l.ws)
 	c := v.choicesOf(ws, e, max(choicesLife, time.Duration(len(v.queue.entries)*v.links.Count())*surveyShare))
 	if c.none() {
-		if refusal := cmp.Or(e.misfit, c.refusal(home)); refusal != nil {
+		if refusal := cmp.Or(e.finalRefusal(home), c.refusal(home)); refusal != nil {
 			v.jobs.start(ctx, e.GetId(), func() error { return v.queue.refuse(ctx, e, waiting, refusal) })
 			return false
 		}

@@ -56,8 +56,8 @@ type entry struct {
 	ahead string
 	// misfits are pilots that started after it and could not serve it, or permanent runners that have refused it.
 	misfits map[string]bool
-	// misfit is the last of those refusals.
-	misfit error
+	// refusals has the errors of those permanent runners, oldest first.
+	refusals []runnerRefusal
 	// position counts from 1, and is 0 if it is unknown.
 	position int
 	// choices are the permanent runners for it, as last surveyed.

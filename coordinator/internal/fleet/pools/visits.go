@@ -79,10 +79,12 @@ func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerr
 	v.awaitScan(ctx, home, need)
 	v.finder.addSettings(auth.Caller(ctx), ws, need)
 	c := v.finder.survey(auth.Caller(ctx), ws, need, nil, nil)
+	mayReturn := away && c.home
 	if c.none() {
-		return routing.Admission{Held: away, Checkable: true}, c.refusal(home)
+		return routing.Admission{Held: away, Checkable: true, MayReturn: mayReturn}, c.refusal(home)
 	}
-	held := routing.Admission{Held: true, Checkable: c.home && !away || slices.Contains(c.visits, ws.GetRunner())}
+	runsAtHome := c.home && !away
+	held := routing.Admission{Held: true, Checkable: runsAtHome || slices.Contains(c.visits, ws.GetRunner()), MayReturn: mayReturn}
 	preferred := slices.Contains(c.visits, v.finder.placer.TestVisits.Runner())
 	if away || preferred || !c.home {
 		return held, nil

@@ -1,0 +1,81 @@
+package routing
+
+import (
+	"context"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/exec/defaults"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+)
+
+// refuseHeld returns the error that a command would get if it went straight to its runner.
+// A command that only the visited runner refuses gets none, because it can wait for the return.
+func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, path Admission) error {
+	home, err := x.router.Reach(&raftlogv1.Workspace{Agent: to.Workspace.GetAgent(), Runner: state.HomeOf(to.Workspace)})
+	if err != nil {
+		return err
+	}
+	end, err := x.router.beginStart(&home, false)
+	if err != nil {
+		return err
+	}
+	end()
+	if WhyOnlyKnown(ctx) != "" {
+		return nil
+	}
+	if path.Checkable {
+		refusal := x.check(ctx, l, to)
+		if refusal == nil || !path.MayReturn || FollowsWorkspace(refusal) {
+			return refusal
+		}
+	}
+	if !path.MayReturn {
+		return nil
+	}
+	// This target has no workspace, so the home checks only what its configuration decides.
+	refusal := x.check(ctx, l, home)
+	if p := problem.Of(refusal); p.GetReason() == problem.InvalidArgument && p.GetField() == "" {
+		return nil // a runner of 0.7 has missed the workspace
+	}
+	return refusal
+}
+
+// FollowsWorkspace reports whether a refusal is caused by a workspace's files or environments, so that every runner would repeat it.
+func FollowsWorkspace(refusal error) bool {
+	p := problem.Of(refusal)
+	field := strings.TrimPrefix(p.GetField(), "options.")
+	aboutContent := field == "environmentId" || strings.HasPrefix(field, "configPath")
+	aboutHost := p.GetReason() == problem.Unsupported || p.GetRetryable()
+	return aboutContent && !aboutHost
+}
+
+// check is checkAt, after the runner has got the launch's image.
+func (x runnerExecutor) check(ctx context.Context, l launch, to Target) error {
+	if image := l.options().GetImage(); image != "" {
+		if err := x.router.Images(ctx, to, image); err != nil {
+			return err
+		}
+	}
+	return l.checkAt(ctx, to)
+}
+
+// checkAt returns the error for which a runner would refuse a launch. It starts nothing.
+func (l launch) checkAt(ctx context.Context, to Target) error {
+	l.body = proto.CloneOf(l.body)
+	if opts := l.options(); opts != nil {
+		to.defaulted = defaults.Apply(auth.Caller(ctx).Agent, opts)
+		opts.IdempotencyKey = ""
+		if l.body.GetCommand() != nil {
+			opts.ShellMode = "" // it has no shell
+		}
+	} else {
+		l.body.GetJob().IdempotencyKey = ""
+	}
+	_, err := knownAt(to, func(at Target) (*started, error) { return l.send(ctx, at, Reads) }) // without a key, it only checks
+	return err
+}
