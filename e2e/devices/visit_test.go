@@ -73,7 +73,8 @@ func TestACommandTakesTheFirstFreeRunner(t *testing.T) {
 	}()
 	s.awaitReason(ann, first.Id, "devices on r1 or r2")
 	free2()
-	s.wantRun(ann, second, "r2", "1\n2\n")
+	s.wantRun(ann, first, "r2", "")
+	s.wantRun(ann, second, "r1", "1\n2\n")
 	if err := <-written; err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,11 @@ func TestADrainKeepsTheCommandsThatWaitForOtherRunners(t *testing.T) {
 			}
 			release()
 			s.wantRun(ann, waiting, "r2", "ann\n")
-			s.wantRun(ann, plain, "r2", "plain\n")
+			plainRunner := "r2"
+			if c.migrate { // it needs no chips, and the new home can run it
+				plainRunner = s.workspace(ann).Runner
+			}
+			s.wantRun(ann, plain, plainRunner, "plain\n")
 			s.wantRun(bob, first, "r2", "")
 		})
 	}

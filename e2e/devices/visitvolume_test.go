@@ -40,7 +40,7 @@ func TestAWritableVolumeIsNotSwappedForLackOfChips(t *testing.T) {
 	s.wantRefusal(ann, &skerryv1.RunOptions{Join: job.Id, Volumes: lab}, "volumes.lab.shared_id")
 	s.wantRefusal(ann, &skerryv1.RunOptions{Join: job.Id, PersistentHome: new(true)}, `is on runner "r1"`)
 	beside := ann.Start(t, "cat /data/lab/step", &skerryv1.RunOptions{Concurrent: new(true), Background: true, Volumes: lab})
-	s.awaitReason(ann, beside.Id, "it cannot run there: its volume lab")
+	s.awaitReason(ann, beside.Id, "(execution "+job.Id+"); it cannot run there: its volume lab")
 	s.Cancel(ann.Client, job.Id)
 	s.wantRun(ann, beside, "r1", "100\n")
 }

@@ -71,6 +71,9 @@ func (v *visitor) run(ctx context.Context, ws *raftlogv1.Workspace, s *stay, e *
 	v.queue.mu.Lock()
 	defer v.queue.mu.Unlock()
 	s.setUse(nil)
+	if e.phase != waiting {
+		s.inUse = false
+	}
 	if err != nil || e.phase == waiting || e.refusal != nil {
 		v.chips.Withdraw(e.GetId())
 	}

@@ -2,6 +2,7 @@ package pools
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"skerry.internal/coordinator/internal/exec/routing"
@@ -23,11 +24,17 @@ func (v *visitor) goHome(ctx context.Context, view state.Reader, l *visitLine) b
 	case ws.GetRestore() != nil:
 		stuck := view.Runner(ws.GetRunner()).GetState() != skerryv1.RunnerUp || s.failure(ws.GetRunner()) != nil || ws.GetHead().GetDetail() != ""
 		return stuck && ws.GetRestore().GetVisit() && v.jobs.start(ctx, ws.GetId(), func() error { return v.move(ctx, ws, s, home) }) != nil
-	case there == nil || l.running || v.anchor(ws, s) != "":
+	case there == nil:
+		return false
+	case l.running:
+		// A command that starts before the last record is at home would find the workspace in use, and stay.
+		return l.onlyRecordsLeft && v.startsAtHome(view, l)
+	case v.anchor(ws, s) != "":
 		return false
 	}
 	schedule := links.Schedule(view.Runner(ws.GetRunner()), there)
-	wanted := s.recalls > 0 || routing.Migrating(view.Runner(home)) || schedule != "" && schedule != skerryv1.RunnerCordoned
+	drains := schedule != "" && schedule != skerryv1.RunnerCordoned
+	wanted := s.recalls > 0 || routing.Migrating(view.Runner(home)) || drains || v.startsAtHome(view, l)
 	lingers := time.Since(s.idleSince) < linger && !v.finder.placer.TestVisits.Return()
 	stillUseful := len(l.waiting) > 0 || lingers
 	if stillUseful && !wanted {
@@ -38,4 +45,16 @@ func (v *visitor) goHome(ctx context.Context, view state.Reader, l *visitLine) b
 		return wanted
 	}
 	return v.jobs.start(ctx, ws.GetId(), func() error { return v.move(ctx, ws, s, home) }) != nil
+}
+
+// startsAtHome reports whether a visitor in which nothing runs should return before its waiting commands start.
+// A background or concurrent command may run for long, and would keep the workspace away although nothing needs the visit.
+func (v *visitor) startsAtHome(view state.Reader, l *visitLine) bool {
+	preferred := v.finder.placer.TestVisits.Runner() == l.ws.GetRunner()
+	if preferred || l.stay.inUse || closedByDrain(view.Runner(l.ws.GetVisitHome()), v.store.Now()) {
+		return false
+	}
+	lasting := func(e *entry) bool { return !e.foreground || e.GetConcurrent() }
+	usesVisit := func(e *entry) bool { return e.GetNpus() > 0 || !v.recentChoices(l.ws, e).home }
+	return slices.ContainsFunc(l.waiting, lasting) && !slices.ContainsFunc(l.waiting, usesVisit)
 }

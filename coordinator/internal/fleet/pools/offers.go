@@ -26,10 +26,15 @@ func (v *visitor) choicesOf(ws *raftlogv1.Workspace, e *entry, life time.Duratio
 	return e.choices
 }
 
+// recentChoices is choicesOf for a check that each round repeats.
+func (v *visitor) recentChoices(ws *raftlogv1.Workspace, e *entry) *choices {
+	return v.choicesOf(ws, e, max(choicesLife, time.Duration(len(v.queue.entries)*v.links.Count())*surveyShare))
+}
+
 // offer gives a request its runners, and says what its entry waits for. It reports whether there are any.
 func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e *entry, r *schedule.Request, mayMove bool) bool {
 	ws, s, home := l.ws, l.stay, state.HomeOf(l.ws)
-	c := v.choicesOf(ws, e, max(choicesLife, time.Duration(len(v.queue.entries)*v.links.Count())*surveyShare))
+	c := v.recentChoices(ws, e)
 	if c.none() {
 		if refusal := cmp.Or(e.finalRefusal(home), c.refusal(home)); refusal != nil {
 			v.jobs.start(ctx, e.GetId(), func() error { return v.queue.refuse(ctx, e, waiting, refusal) })

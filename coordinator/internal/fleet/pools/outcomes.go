@@ -54,7 +54,12 @@ func (v *visitor) bringBack(ctx context.Context, e *entry, l *links.Link) error 
 		err = copyExecution(ctx, l, home, e.GetAgent(), e.GetId())
 	}
 	if err == nil {
-		v.queue.mu.update(func() { v.queue.close(e) })
+		v.queue.mu.update(func() {
+			v.queue.close(e)
+			if s := v.stays[e.GetWorkspace()]; s != nil && !s.use.GetIdle() {
+				s.setUse(nil) // the last answer may still count this execution
+			}
+		})
 	}
 	return err
 }

@@ -42,6 +42,8 @@ type entry struct {
 
 	phase phase
 	pilot string
+	// foreground: its submitter has asked to wait for its end. A later leader does not know that.
+	foreground bool
 	// finished: it has ended on its pilot, and takes no capacity.
 	finished bool
 	// attended: its submitter still waits, and gets a refusal as an error.

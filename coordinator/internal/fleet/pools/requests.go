@@ -84,12 +84,18 @@ func (s *Submitter) hold(ctx context.Context, ws *raftlogv1.Workspace, req *sker
 		s.queue.mu.update(func() {
 			e = cmp.Or(s.queue.entries[h.Id], &entry{Held: h, storage: l.Name})
 			s.queue.entries[h.Id], e.attended = e, true
+			e.foreground = inForeground(req.GetRequest())
 		})
 	}
 	if e == nil {
 		return h.Id, nil
 	}
 	return h.Id, s.attend(ctx, e, until)
+}
+
+func inForeground(req *skerryv1.HeldRequest) bool {
+	options := cmp.Or(req.GetShell().GetOptions(), req.GetCommand().GetOptions())
+	return req.GetJob() == nil && !options.GetBackground()
 }
 
 // attend waits until a pilot has e. Past the time, it waits only for a pilot that is

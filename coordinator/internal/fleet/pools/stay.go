@@ -1,6 +1,7 @@
 package pools
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -30,6 +31,10 @@ type stay struct {
 	use        *skerryv1.AwaitAgentIdleResponse
 	stopAsking context.CancelFunc
 	idleSince  time.Time
+	// execution is the oldest held one that runs in it, or "".
+	execution string
+	// inUse says that calls or transfers have prevented a move since the last start of a command.
+	inUse bool
 	// copying is the runner to which its files are being copied, since copyBegan. copied has when each copy ended.
 	copying   string
 	copyBegan time.Time
@@ -170,7 +175,8 @@ func (v *visitor) move(ctx context.Context, ws *raftlogv1.Workspace, s *stay, to
 	v.queue.mu.Lock()
 	defer v.queue.mu.Unlock()
 	s.setUse(nil)
-	if err != nil && problem.Of(err).GetReason() != problem.WorkspaceBusy {
+	s.inUse = problem.Of(err).GetReason() == problem.WorkspaceBusy
+	if err != nil && !s.inUse {
 		s.failures[to] = failure{err, time.Now()}
 	}
 	return err
@@ -183,9 +189,18 @@ func (v *visitor) anchor(ws *raftlogv1.Workspace, s *stay) string {
 	case slices.ContainsFunc(v.links.Census(ws.GetRunner()).Report().GetAgents(), mounts):
 		return "a running instance mounts its workspace"
 	case !s.use.GetIdle():
-		return "other work is running in its workspace"
+		return s.describeUse()
 	case head.GetDetail() != "":
 		return "its workspace has files that are not in its snapshot: " + head.GetDetail()
 	}
 	return ""
+}
+
+// describeUse names an execution of a workspace that is not idle. A home reports none that is concurrent.
+func (s *stay) describeUse() string {
+	const busy = "other work is running in its workspace"
+	if id := cmp.Or(s.use.GetHolder(), s.execution); id != "" {
+		return busy + " (execution " + id + ")"
+	}
+	return busy
 }

@@ -43,6 +43,8 @@ type visitLine struct {
 	blocked bool
 	// running says that its runner has an execution whose record is not at home yet.
 	running bool
+	// onlyRecordsLeft says that all such executions have ended, and that their records are being copied.
+	onlyRecordsLeft bool
 }
 
 // round starts what is due, and reports whether any workspace waits or visits.
@@ -83,7 +85,9 @@ func (v *visitor) lines(ctx context.Context, view state.Reader) map[string]*visi
 	lines := map[string]*visitLine{}
 	lineOf := func(ws *raftlogv1.Workspace) *visitLine {
 		if lines[ws.GetId()] == nil {
-			lines[ws.GetId()] = &visitLine{ws: ws, stay: v.stayOf(ws)}
+			s := v.stayOf(ws)
+			s.execution = ""
+			lines[ws.GetId()] = &visitLine{ws: ws, stay: s, onlyRecordsLeft: true}
 		}
 		return lines[ws.GetId()]
 	}
@@ -101,9 +105,10 @@ func (v *visitor) lines(ctx context.Context, view state.Reader) map[string]*visi
 		case e.phase == changing:
 			l.blocked = true
 		case e.phase != waiting:
-			here := e.pilot == l.ws.GetRunner()
-			l.running, l.blocked = l.running || here, l.blocked || here && e.phase == unverified
 			v.follow(ctx, view, e)
+			if e.pilot == l.ws.GetRunner() {
+				l.addSent(e, v.jobs.active(e.GetId()))
+			}
 		case why != "":
 			v.jobs.start(ctx, e.GetId(), func() error { _, err := v.queue.cancel(ctx, e, ending.Requested, why); return err })
 		default:
@@ -114,14 +119,28 @@ func (v *visitor) lines(ctx context.Context, view state.Reader) map[string]*visi
 	return lines
 }
 
+// addSent notes an execution that the workspace's runner may have. followed is false during the pause after a failure of its job.
+func (l *visitLine) addSent(e *entry, followed bool) {
+	l.running = true
+	l.blocked = l.blocked || e.phase == unverified
+	ended := e.finished || l.stay.use.GetIdle()
+	l.onlyRecordsLeft = l.onlyRecordsLeft && ended && followed
+	if !ended {
+		l.stay.execution = cmp.Or(l.stay.execution, e.GetId())
+	}
+}
+
 // serve takes a workspace's next step, and returns its requests for chips.
 func (v *visitor) serve(ctx context.Context, view state.Reader, l *visitLine) (requests []*schedule.Request) {
 	moving := v.jobs.active(l.ws.GetId())
 	if !moving && routing.Usable(l.ws) == nil {
 		v.watchUse(ctx, l.ws, l.stay)
 	}
-	moving = moving || !l.blocked && v.goHome(ctx, view, l)
+	returning := !moving && !l.blocked && v.goHome(ctx, view, l)
 	obstacle := v.obstacle(l)
+	if returning {
+		obstacle = cmp.Or(obstacle, wait{waitreason.Workspace, "its workspace to return to " + l.ws.GetVisitHome()})
+	}
 	if obstacle.text != "" || moving || l.blocked || l.stay.use == nil {
 		for _, e := range l.waiting {
 			e.obstacle = cmp.Or(obstacle, e.obstacle)
