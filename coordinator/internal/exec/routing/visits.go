@@ -15,9 +15,12 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+// JoinReason is the RunnerReason of a held command that joins an execution.
+const JoinReason = "it joins an execution there"
+
 // Visits queues the commands of workspaces on permanent runners, and moves those workspaces for them.
 type Visits interface {
-	// Waits reports whether a workspace has commands in the leader's queue.
+	// Waits reports whether a workspace has commands in the leader's queue that a new one may have to follow.
 	Waits(ctx context.Context, ws *raftlogv1.Workspace) bool
 	// Admit decides the path of the caller's command. It completes need.
 	Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerryv1.Held) (Admission, error)
@@ -76,7 +79,7 @@ func (x runnerExecutor) addPlacement(ctx context.Context, l launch, ws *raftlogv
 		return problem.Invalid("options.persistentHome", "omit it, or omit join to wait for the end of the visit",
 			"is on runner %q, but the joined execution is visiting runner %q", need.GetRunner(), l.joins)
 	case l.joins != "":
-		need.Runner, need.RunnerReason = l.joins, "it joins an execution there"
+		need.Runner, need.RunnerReason = l.joins, JoinReason
 	case l.named:
 		need.RunnerReason = "the call names that runner"
 	case hasPersistentHome:

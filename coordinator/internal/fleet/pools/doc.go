@@ -45,6 +45,10 @@
 // time, because persistent homes, stopped instances and tool workers stay at home. The branch that a
 // visit leaves is marked as a copy: it shortens the next visit, and copies.go erases it.
 //
+// Any command that starts keeps its workspace on that runner. So an overdue command that needs a move holds the workspace's
+// later ones back (precedence.go), and an idle visit ends before a command that may run for long without chips (homecoming.go).
+// A runner's refusal is final only if the workspace causes it, or if no other runner is left (misfits.go).
+//
 // The home's disk. The snapshots of a visit go home, so the home admits each command that starts elsewhere (homespace.go).
 // It also stops a copy that would crowd out its other agents. The workspace then stays away until it is smaller.
 //

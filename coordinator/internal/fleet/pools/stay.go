@@ -41,6 +41,8 @@ type stay struct {
 	copied    map[string]time.Time
 	// failures has the last failure of a copy or a move, by runner.
 	failures map[string]failure
+	// precedence is that of its first overdue command, or nil.
+	precedence *precedence
 	// recalls counts the calls that need it at home.
 	recalls int
 }
@@ -184,16 +186,26 @@ func (v *visitor) move(ctx context.Context, ws *raftlogv1.Workspace, s *stay, to
 
 // anchor says why a workspace cannot leave its runner now, or returns "".
 func (v *visitor) anchor(ws *raftlogv1.Workspace, s *stay) string {
-	mounts := func(a *skerryv1.AgentInstances) bool { return slices.Contains(a.GetWorkspaces(), ws.GetId()) }
-	switch head := ws.GetHead(); {
-	case slices.ContainsFunc(v.links.Census(ws.GetRunner()).Report().GetAgents(), mounts):
-		return "a running instance mounts its workspace"
-	case !s.use.GetIdle():
+	if !s.use.GetIdle() && !v.mounted(ws) {
 		return s.describeUse()
+	}
+	return v.fixedAnchor(ws)
+}
+
+// fixedAnchor is anchor without the reasons that end with the workspace's commands.
+func (v *visitor) fixedAnchor(ws *raftlogv1.Workspace) string {
+	switch head := ws.GetHead(); {
+	case v.mounted(ws):
+		return "a running instance mounts its workspace"
 	case head.GetDetail() != "":
 		return "its workspace has files that are not in its snapshot: " + head.GetDetail()
 	}
 	return ""
+}
+
+func (v *visitor) mounted(ws *raftlogv1.Workspace) bool {
+	mounts := func(a *skerryv1.AgentInstances) bool { return slices.Contains(a.GetWorkspaces(), ws.GetId()) }
+	return slices.ContainsFunc(v.links.Census(ws.GetRunner()).Report().GetAgents(), mounts)
 }
 
 // describeUse names an execution of a workspace that is not idle. A home reports none that is concurrent.

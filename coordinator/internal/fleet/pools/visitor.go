@@ -131,7 +131,7 @@ func (l *visitLine) addSent(e *entry, followed bool) {
 }
 
 // serve takes a workspace's next step, and returns its requests for chips.
-func (v *visitor) serve(ctx context.Context, view state.Reader, l *visitLine) (requests []*schedule.Request) {
+func (v *visitor) serve(ctx context.Context, view state.Reader, l *visitLine) []*schedule.Request {
 	moving := v.jobs.active(l.ws.GetId())
 	if !moving && routing.Usable(l.ws) == nil {
 		v.watchUse(ctx, l.ws, l.stay)
@@ -147,22 +147,36 @@ func (v *visitor) serve(ctx context.Context, view state.Reader, l *visitLine) (r
 		}
 		return nil
 	}
-	// Only the first that can run may move the workspace, and only one is sent in a round.
-	holder, first, acted := l.stay.use.GetHolder(), true, false
+	return v.serveWaiting(ctx, view, l)
+}
+
+// serveWaiting offers a workspace's commands in their order. Only the first that can run may move the workspace, and only one is sent in a round.
+func (v *visitor) serveWaiting(ctx context.Context, view state.Reader, l *visitLine) (requests []*schedule.Request) {
+	s := l.stay
+	s.precedence = nil
+	holder, first, acted := s.use.GetHolder(), true, false
 	for at, e := range l.waiting {
 		r := v.chips.RequestOf(e.Held, acceptedAt(e), state.HomeOf(l.ws))
-		if holder != "" && !e.GetConcurrent() {
+		switch {
+		case holder != "" && !e.GetConcurrent():
 			e.obstacle = wait{waitreason.Workspace, "execution " + holder + ", which holds the workspace; to run beside it, cancel the queued command and repeat it with concurrent"}
-		} else if v.offer(ctx, view, l, e, r, first) && !acted && v.begin(ctx, l, e, r) {
-			acted = true
-			continue
-		} else {
+		case s.precedence.holdsBack(e.Held, r):
+			e.obstacle = s.precedence.describe()
+		default:
+			hasRunners := v.offer(ctx, view, l, e, r, first)
+			if s.precedence == nil {
+				s.precedence = v.precedenceOf(l, e, r)
+			}
+			if hasRunners && !acted && v.begin(ctx, l, e, r) {
+				acted = true
+				continue
+			}
 			first = false
 		}
 		if holder == "" && !e.GetConcurrent() {
 			holder = e.GetId()
 		}
-		e.position = at + int(count(l.stay.use.GetHolder() != "")) // in its workspace's queue, as on a runner
+		e.position = at + int(count(s.use.GetHolder() != "")) // in its workspace's queue, as on a runner
 		if e.GetNpus() > 0 {
 			e.position = v.chips.Decision(e.GetId()).Position
 			requests = append(requests, r)

@@ -40,7 +40,18 @@ type Visits struct {
 
 // Waits implements routing.Visits.
 func (v *Visits) Waits(ctx context.Context, ws *raftlogv1.Workspace) bool {
-	return v.firstOrdered(ctx, ws) != ""
+	return v.firstOrdered(ctx, ws) != "" || v.precedence(ws) != nil
+}
+
+// precedence returns that of a workspace's first overdue command, or nil.
+func (v *Visits) precedence(ws *raftlogv1.Workspace) *precedence {
+	v.queue.mu.Lock()
+	defer v.queue.mu.Unlock()
+	s := v.visitor.stays[ws.GetId()]
+	if s == nil || s.precedence == nil || v.queue.entries[s.precedence.request.ID] == nil {
+		return nil
+	}
+	return s.precedence
 }
 
 // firstOrdered returns a workspace's oldest held execution that is not concurrent and has not been sent, or "".
@@ -89,7 +100,11 @@ func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerr
 	if away || preferred || !c.home {
 		return held, nil
 	}
-	if !need.GetConcurrent() && v.Waits(ctx, ws) {
+	if !need.GetConcurrent() && v.firstOrdered(ctx, ws) != "" {
+		return held, nil
+	}
+	r := v.scheduler.RequestOf(need, v.store.Now(), home)
+	if v.precedence(ws).holdsBack(need, r) {
 		return held, nil
 	}
 	if need.GetNpus() == 0 || !v.scheduler.Orders(home) {
@@ -98,7 +113,6 @@ func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerr
 	if need.GetNodes() > 1 || !need.GetConcurrent() && v.hasWriter(ctx, ws) {
 		return held, nil
 	}
-	r := v.scheduler.RequestOf(need, v.store.Now(), home)
 	r.Runners = [][]string{{home}}
 	id := v.scheduler.Admit(*r)
 	if id == "" {

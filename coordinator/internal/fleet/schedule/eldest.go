@@ -21,7 +21,7 @@ type eldest struct {
 func (p *planner) findEldest(waiting []*Request) {
 	found := map[string]*eldest{}
 	for _, r := range waiting {
-		if e := found[r.Family]; r.overdue(p.now) && len(r.Runners) > 0 && (e == nil || byAge(r, e.Request) < 0) {
+		if e := found[r.Family]; r.Overdue(p.now) && len(r.Runners) > 0 && (e == nil || byAge(r, e.Request) < 0) {
 			found[r.Family] = &eldest{Request: r, since: p.now}
 		}
 	}

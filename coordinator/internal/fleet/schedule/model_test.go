@@ -111,7 +111,7 @@ func (m *model) checkPlan(decisions map[string]Decision) {
 		if d.Runners != nil && !j.accepts(d.Runners) || d.Busy && !m.foreign && !m.outages {
 			m.fatalf("%+v got %+v", j.Request, d)
 		}
-		if d.Reserved != nil && (!j.overdue(m.now) || !j.accepts(d.Reserved)) {
+		if d.Reserved != nil && (!j.Overdue(m.now) || !j.accepts(d.Reserved)) {
 			m.fatalf("%+v reserves %q", j.Request, d.Reserved)
 		}
 		for _, name := range d.Runners {
@@ -162,7 +162,7 @@ func (m *model) canBegin(j *job, name string) bool {
 func (m *model) keptOfLimit(j *job, r *modelRunner) (chips int) {
 	for _, other := range m.waiting {
 		wantsIt := slices.Contains(other.Runners[0], r.name) || slices.Contains(other.Runners[1], r.name) || slices.Contains(other.Others, r.name)
-		if other != j && other.Family == j.Family && other.overdue(m.now) && wantsIt {
+		if other != j && other.Family == j.Family && other.Overdue(m.now) && wantsIt {
 			chips = max(chips, other.Chips)
 		}
 	}

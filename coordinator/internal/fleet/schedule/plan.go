@@ -63,7 +63,7 @@ func (s *State) Plan(now time.Time, requests []*Request) map[string]Decision {
 	}
 	// A request that can neither begin nor reserve must not count against its party's later ones.
 	active := slices.DeleteFunc(slices.Clone(waiting), func(r *Request) bool {
-		return s.Promised(r.ID) || len(r.Runners) == 0 || !r.overdue(now) && p.choose(r) == nil
+		return s.Promised(r.ID) || len(r.Runners) == 0 || !r.Overdue(now) && p.choose(r) == nil
 	})
 	p.order(active)
 	reserving := 0
@@ -71,7 +71,7 @@ func (s *State) Plan(now time.Time, requests []*Request) map[string]Decision {
 		if runners := p.choose(r); runners != nil {
 			p.grant(r, runners, false)
 			p.findMostFree()
-		} else if r.overdue(now) && reserving < lookahead {
+		} else if r.Overdue(now) && reserving < lookahead {
 			p.reserve(r)
 			reserving++
 		}

@@ -29,7 +29,11 @@ func (r *Request) nodes() int { return max(r.Nodes, 1) }
 
 func (r *Request) age() time.Time { return r.Since.Add(-time.Duration(r.Priority) * priorityAge) }
 
-func (r *Request) overdue(now time.Time) bool { return now.Sub(r.Since) >= r.ReserveAfter }
+// Overdue reports whether it has waited for its ReserveAfter.
+func (r *Request) Overdue(now time.Time) bool { return now.Sub(r.Since) >= r.ReserveAfter }
+
+// Precedes reports whether it comes before another request of its agent.
+func (r *Request) Precedes(other *Request) bool { return byAge(r, other) < 0 }
 
 // accepts reports whether runners, of which the first is its first node, are among its own.
 func (r *Request) accepts(runners []string) bool {
