@@ -38,11 +38,22 @@ func TestAWritableVolumeIsNotSwappedForLackOfChips(t *testing.T) {
 	job := ann.Start(t, "sleep 600", onChips(2))
 	s.awaitState(ann, job.Id, skerryv1.StateRunning)
 	s.wantRefusal(ann, &skerryv1.RunOptions{Join: job.Id, Volumes: lab}, "volumes.lab.shared_id")
+	s.wantRefusal(ann, &skerryv1.RunOptions{Join: job.Id, Volumes: lab}, `is on runner "r1", but the joined execution is visiting runner "r2"`)
 	s.wantRefusal(ann, &skerryv1.RunOptions{Join: job.Id, PersistentHome: new(true)}, `is on runner "r1"`)
 	beside := ann.Start(t, "cat /data/lab/step", &skerryv1.RunOptions{Concurrent: new(true), Background: true, Volumes: lab})
 	s.awaitReason(ann, beside.Id, "(execution "+job.Id+"); it cannot run there: its volume lab")
 	s.Cancel(ann.Client, job.Id)
 	s.wantRun(ann, beside, "r1", "100\n")
+}
+
+func TestAJoinSaysThatItsExecutionHasLeftTheHome(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "", ownLab(t, 0, "site: x"), chips(1, ""))
+	ann := s.labAgent("ann")
+	ann.On(t, "r1", "true")
+	job := s.stay(ann)
+	s.wantRefusal(ann, &skerryv1.RunOptions{Join: job.Id, Volumes: []string{"lab"}}, `volume "lab" is on runner "r1", but the joined execution is visiting runner "r2"`)
+	s.wantRefusal(ann, &skerryv1.RunOptions{Join: job.Id, RunnerSelector: []string{"site=x"}}, `is visiting runner "r2": it does not match site=x`)
 }
 
 func TestAVolumeThatTheHomeLacksMustBeUnambiguous(t *testing.T) {

@@ -79,3 +79,13 @@ func (l launch) checkAt(ctx context.Context, to Target) error {
 	_, err := knownAt(to, func(at Target) (*started, error) { return l.send(ctx, at, Reads) }) // without a key, it only checks
 	return err
 }
+
+// checkJoinedEnvironment refuses a shared environment of the home to a command that joins an execution on a visit.
+func (x runnerExecutor) checkJoinedEnvironment(ctx context.Context, l launch, ws *raftlogv1.Workspace) error {
+	base, err := x.router.environments().runnerOfBase(ctx, ws, *l.environment())
+	if err != nil || base == "" || base == l.joins {
+		return err
+	}
+	return problem.Invalid("options.environmentId", "omit it, or omit join to wait for the end of the visit",
+		"is a shared environment of runner %q, but the joined execution is visiting runner %q", base, l.joins)
+}

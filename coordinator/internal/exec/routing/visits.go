@@ -78,6 +78,9 @@ func (x runnerExecutor) addPlacement(ctx context.Context, l launch, ws *raftlogv
 	case hasPersistentHome && l.joins != "" && l.joins != need.GetRunner():
 		return problem.Invalid("options.persistentHome", "omit it, or omit join to wait for the end of the visit",
 			"is on runner %q, but the joined execution is visiting runner %q", need.GetRunner(), l.joins)
+	case l.joins != "" && l.joins != need.GetRunner():
+		need.Runner, need.RunnerReason = l.joins, JoinReason
+		return x.checkJoinedEnvironment(ctx, l, ws)
 	case l.joins != "":
 		need.Runner, need.RunnerReason = l.joins, JoinReason
 	case l.named:

@@ -92,7 +92,7 @@ func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerr
 	c := v.finder.survey(auth.Caller(ctx), ws, need, nil, nil)
 	mayReturn := away && c.home
 	if c.none() {
-		return routing.Admission{Held: away, Checkable: true, MayReturn: mayReturn}, c.refusal(home)
+		return routing.Admission{Held: away, Checkable: true, MayReturn: mayReturn}, cmp.Or(v.finder.joinRefusal(auth.Caller(ctx), ws, need), c.refusal(home))
 	}
 	runsAtHome := c.home && !away
 	held := routing.Admission{Held: true, Checkable: runsAtHome || slices.Contains(c.visits, ws.GetRunner()), MayReturn: mayReturn}
