@@ -23,6 +23,9 @@ const (
 	// EntryExecutionsLost is for queued commands whose ids are unknown.
 	EntryExecutionsLost = "executions_lost"
 
+	// EntryWorkspaceAway is for a visitor that its home has no room for.
+	EntryWorkspaceAway = "workspace_away"
+
 	EntryWorkspaceLost     = "workspace_lost"
 	EntryWorkspaceRestored = "workspace_restored"
 )

@@ -104,8 +104,10 @@ func TestI10AVisitorsHistoryStopsOnlyItsAgent(t *testing.T) {
 func TestI10AResultThatTheHomeCannotHoldStaysAway(t *testing.T) {
 	t.Parallel()
 	s, _ := withSmallHome(t)
-	ann, bob := s.agentOn("ann", "r1"), s.agentOn("bob", "r1")
+	ann, token := s.agentWithToken("ann", "r1")
+	bob := s.agentOn("bob", "r1")
 	s.wantRun(ann, ann.Start(t, "head -c 320M /dev/urandom > f; echo result > small", onChips(1)), "r2", "")
+	s.awaitEntry(token, "workspace_away", s.workspace(ann).Id, "prune --keep 1")
 	next, err := ann.TryShell(t, "true", &skerryv1.RunOptions{WaitMs: new(uint32(30_000))})
 	if problem.Of(err).GetReason() != problem.LimitExceeded || !strings.Contains(err.Error(), "home runner has no room") {
 		t.Fatalf("ann's next command: %v, %v", next, err)

@@ -2,19 +2,26 @@ package pools
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
+	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // goHome ends a visit that has no further use. It reports whether it is doing so, and needs mu.
 func (v *visitor) goHome(ctx context.Context, view state.Reader, l *visitLine) bool {
 	ws, s, home := l.ws, l.stay, l.ws.GetVisitHome()
-	if home == "" || v.links.Open(home) == nil || s.failure(home) != nil {
+	if home == "" || v.links.Open(home) == nil {
+		return false
+	}
+	if err := s.failure(home); err != nil {
+		v.reportNoRoom(ctx, ws, s, err)
 		return false
 	}
 	there := v.links.Get(ws.GetRunner())
@@ -57,4 +64,21 @@ func (v *visitor) startsAtHome(view state.Reader, l *visitLine) bool {
 	lasting := func(e *entry) bool { return !e.foreground || e.GetConcurrent() }
 	usesVisit := func(e *entry) bool { return e.GetNpus() > 0 || !v.recentChoices(l.ws, e).home }
 	return slices.ContainsFunc(l.waiting, lasting) && !slices.ContainsFunc(l.waiting, usesVisit)
+}
+
+// reportNoRoom notifies an agent if a return has failed for lack of disk space. Each leader does that once in a visit.
+func (v *visitor) reportNoRoom(ctx context.Context, ws *raftlogv1.Workspace, s *stay, failure error) {
+	if !lacksRoom(failure) || s.reportedEpoch == ws.GetEpoch() {
+		return
+	}
+	text := fmt.Sprintf("workspace %s stays on runner %s, and runner %s has no current copy of it: %s",
+		ws.GetId(), ws.GetRunner(), ws.GetVisitHome(), describeError(failure))
+	notice := &raftlogv1.InboxEntry{Agent: ws.GetAgent(), Kind: state.EntryWorkspaceAway, Id: ws.GetId(), Text: text}
+	v.jobs.start(ctx, "notify "+ws.GetId(), func() error {
+		err := statestore.PostNotice(ctx, v.store, notice)
+		if err == nil {
+			v.queue.mu.update(func() { s.reportedEpoch = ws.GetEpoch() })
+		}
+		return err
+	})
 }

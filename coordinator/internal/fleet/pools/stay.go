@@ -41,6 +41,8 @@ type stay struct {
 	copied    map[string]time.Time
 	// failures has the last failure of a copy or a move, by runner.
 	failures map[string]failure
+	// reportedEpoch is that of the last visit whose agent was notified that the home has no room.
+	reportedEpoch uint64
 	// precedence is that of its first overdue command, or nil.
 	precedence *precedence
 	// recalls counts the calls that need it at home.
@@ -178,7 +180,9 @@ func (v *visitor) move(ctx context.Context, ws *raftlogv1.Workspace, s *stay, to
 	defer v.queue.mu.Unlock()
 	s.setUse(nil)
 	s.inUse = problem.Of(err).GetReason() == problem.WorkspaceBusy
-	if err != nil && !s.inUse {
+	if err == nil {
+		delete(s.failures, to)
+	} else if !s.inUse {
 		s.failures[to] = failure{err, time.Now()}
 	}
 	return err
