@@ -43,8 +43,9 @@ func (t *timing) followRecipes() {
 	for file, s := range current {
 		isEqual := s.from != nil && s.from.version().same(s.to.version())
 		isOutdated := !outdatedByCopy[file].IsZero() && !outdatedAtSource[file].IsZero()
+		mayNeedFiles := hasPrerequisites[file] || t.survey().unseen || t.project.targets.MayRename(file)
 		switch {
-		case s.to.isDir() && t.source.top.at(s.path).isDir() && !hasPrerequisites[file] && !t.survey().unseen: // make would not rebuild it after rsync either
+		case s.to.isDir() && t.source.top.at(s.path).isDir() && !mayNeedFiles: // make would not rebuild it after rsync either
 		case isEqual && isOutdated:
 			s.time = s.from.modified
 		case len(changes) == 0 && t.listsAsSkipped(s.path):

@@ -4,38 +4,42 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"sync"
 	"time"
 )
 
-// followUnnamedTargets handles the directories and equal files that are newer at the destination, and are neither known targets
-// nor known sources. Each may still be a target, because make can compute a name or get one on its command line.
+// followUnnamedTargets handles the directories and equal files that are newer at the destination, and are no known targets.
+// Each may still be a target, because make can compute a name or get one on its command line.
 //
-// Such an entry gets the source's time, as with rsync. If it may be a prerequisite too, that time could hide its change
-// from one of the destination's outputs, so it gets a warning instead.
+// Such an entry gets the source's time, as with rsync. One that is as likely to be a prerequisite gets a warning instead,
+// because an older time could hide its change.
 func (t *timing) followUnnamedTargets() {
-	entries := slices.DeleteFunc(slices.Clone(t.shared), func(s *step) bool { return !t.isUnnamedAndNewer(s) })
-	if len(entries) == 0 {
-		return
-	}
 	rules := t.project.targets
-	ownTimes := t.timesOfOwnOutputs()
-	var unsure []*step
-	for _, s := range entries {
-		mayBeComputed := rules.MayName(path.Join(t.project.synced, s.path))
-		mayBeNeeded := t.project.mayNeed(s.path) || rules.NeedsVariable()
-		hidesChange := mayBeNeeded && anyBetween(ownTimes, s.from.modified, s.time)
+	ownTimes := sync.OnceValue(t.timesOfOwnOutputs)
+	var unsure, hidden []*step
+	for _, s := range t.shared {
+		if !t.isUnnamedAndNewer(s) {
+			continue
+		}
+		file := path.Join(t.project.synced, s.path)
+		isUnneededDir := s.to.isDir() && !rules.MayNeed(file)
 		switch {
-		case mayBeComputed && s.to.isDir() && !t.project.mayNeed(s.path):
-			s.time = s.from.modified
-		case mayBeComputed:
+		case rules.IsSource(file):
+			if rules.MayRename(file) {
+				unsure = append(unsure, t.forWarning(s))
+			}
+		case rules.MayName(file) && !isUnneededDir:
 			unsure = append(unsure, t.forWarning(s))
-		case !hidesChange:
+		default:
+			mayBeNeeded := rules.MayNeed(file) || rules.NeedsVariable()
+			if mayBeNeeded && anyBetween(ownTimes(), s.from.modified, s.time) {
+				hidden = append(hidden, s)
+			}
 			s.time = s.from.modified
-		case !s.to.isDir(): // each build changes the time of the directories that it writes to
-			unsure = append(unsure, s)
 		}
 	}
 	t.warn("only make can compute some targets; if one of these is such a target and its recipe has failed or changed, run make -B at the destination", unsure)
+	t.warn("these equal files get the source's older time; if the destination's outputs were built from their earlier content, run make -B there", hidden)
 }
 
 func (t *timing) isUnnamedAndNewer(s *step) bool {
@@ -43,7 +47,7 @@ func (t *timing) isUnnamedAndNewer(s *step) bool {
 		return false
 	}
 	wasRenewed := t.record.shared(s.path).Renewed == s.to.modified.UnixNano()
-	return !wasRenewed && !t.project.names(s.path) && !t.project.isSource(s.path) && !t.listsAsSkipped(s.path)
+	return !wasRenewed && !t.project.names(s.path) && !t.listsAsSkipped(s.path)
 }
 
 // timesOfOwnOutputs returns the sorted times of the destination's possible outputs that the source lacks, or has in another version.

@@ -166,7 +166,7 @@ func (p *parser) reference(text string, at place) []string {
 }
 
 func (p *parser) variable(name string, at place) (all []string) {
-	if p.expanding[name] || !p.spend(len(p.variables.computed)) {
+	if p.overridden || p.expanding[name] || !p.spend(len(p.variables.computed)) {
 		return []string{p.unknown()}
 	}
 	p.expanding[name] = true

@@ -48,6 +48,8 @@ type parser struct {
 	otherTargets []string
 	// onlyCertain makes an expansion leave out the names that are only possible.
 	onlyCertain bool
+	// overridden is set while each variable may have any value.
+	overridden bool
 	// phony has the unexpanded words that are declared to be no files, and suffixes has those of .SUFFIXES.
 	phony, suffixes map[string]bool
 	// usedOutsideDir is set when a path is expanded whose directory comes from the environment, as in $(HOME)/data.

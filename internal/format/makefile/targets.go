@@ -52,6 +52,8 @@ type Targets struct {
 	// uncertain has the targets with a prerequisite that NewerPrerequisites does not see. allUncertain is set if it may lack one.
 	uncertain    pathSet
 	allUncertain bool
+	// renamed has the targets for any values of their variables.
+	renamed pathSet
 	// vague has the directories below which any file may be a target.
 	vague map[string]bool
 	// needsUnknown is set if only make can compute a prerequisite, and needsAbsolute if one has an absolute path.
@@ -94,7 +96,7 @@ func isOtherBuildFile(name string) bool {
 // Read returns the targets of some build files.
 func Read(tree Tree, buildFiles []string) *Targets {
 	t := &Targets{tree: tree, named: newPathSet(), needed: newPathSet(), inputs: newPathSet(), uncertain: newPathSet(),
-		vague: map[string]bool{}, makeDirs: map[string]bool{}, opened: map[string]bool{}}
+		renamed: newPathSet(), vague: map[string]bool{}, makeDirs: map[string]bool{}, opened: map[string]bool{}}
 	var others []string
 	for _, file := range slices.SortedFunc(slices.Values(buildFiles), topFirst) {
 		dir, name := path.Dir(file), path.Base(file)
@@ -161,6 +163,7 @@ func (t *Targets) addMakefile(file, top string, workDirs []string) {
 	if len(workDirs) > 1 || !t.uncertain.addAll(workDirs, r.parser.uncertainTargets()) {
 		t.allUncertain = true
 	}
+	t.renamed.addAll(workDirs, r.parser.renamedTargets())
 	t.needsVariable = t.needsVariable || slices.ContainsFunc(r.parser.prerequisites, usesVariable)
 	t.parsed = append(t.parsed, parsedMakefile{dir, r.parser})
 	t.needsAbsolute = t.needsAbsolute || slices.Contains(r.prerequisites, absolute)
