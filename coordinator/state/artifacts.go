@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
@@ -114,7 +115,7 @@ func (p processor) addVersion(cmd *raftlogv1.Command, project string, a *raftlog
 	}
 	a = proto.CloneOf(a)
 	v.Project, v.Artifact, v.Number, v.Created, v.Base = project, a.GetId(), a.GetNumber()+1, cmd.GetTime(), a.GetLatest()
-	v.Copies, v.Recipe, v.AsRecipe = []string{v.GetRunner()}, "", nil
+	v.Copies, v.Recipe, v.AsRecipe = []string{p.firstKeeper(v)}, "", nil
 	a.Latest, a.Number = v.GetId(), v.GetNumber()
 	a.Description = cmp.Or(op.GetDescription(), a.GetDescription())
 	a.Versions, a.Bytes = a.GetVersions()+1, a.GetBytes()+v.GetSize()
@@ -123,6 +124,15 @@ func (p processor) addVersion(cmd *raftlogv1.Command, project string, a *raftlog
 	p.put(tableArtifacts, a)
 	p.put(tableArtifactUsage, usage)
 	return declared(a, v)
+}
+
+// firstKeeper returns the runner that has the bytes of a new version. The version's id carries that runner's number.
+func (p processor) firstKeeper(v *raftlogv1.ArtifactVersion) string {
+	id, err := ids.Parse(ids.ArtifactVersion, v.GetId())
+	if err != nil || p.ActiveVersion() < ArtifactHomeVersion {
+		return v.GetRunner()
+	}
+	return cmp.Or(p.RunnerByNumber(id.Runner()).GetName(), v.GetRunner())
 }
 
 func artifactRoom(usage *raftlogv1.ArtifactUsage, a *raftlogv1.Artifact, v *raftlogv1.ArtifactVersion, mostBytes uint64) *raftlogv1.Answer {

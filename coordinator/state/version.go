@@ -66,6 +66,8 @@ const (
 	uidVersion = 13
 	// visitLossVersion returns a workspace to its home if the visited runner loses it, and reports what a restore has lost.
 	visitLossVersion = 13
+	// ArtifactHomeVersion lets an artifact version record a visiting workspace's home, which does not have its bytes yet.
+	ArtifactHomeVersion = 13
 )
 
 // CommandVersion is the version of the cluster from which on a command may be

@@ -48,7 +48,7 @@ func (s *Service) CopyArtifact(ctx context.Context, req *connect.Request[skerryv
 	if err != nil {
 		return nil, withoutArtifacts(err, to.Link.Name)
 	}
-	return connect.NewResponse(&skerryv1.CopyArtifactResponse{Artifact: reference(a, v), Workspace: to.Workspace.GetId(), Runner: to.Link.Name, Path: res.Msg.GetFile().GetPath(),
+	return connect.NewResponse(&skerryv1.CopyArtifactResponse{Artifact: reference(a, v), Workspace: to.Workspace.GetId(), Runner: state.HomeOf(to.Workspace), Path: res.Msg.GetFile().GetPath(),
 		Size: cmp.Or(res.Msg.GetFile().GetSize(), v.GetSize()), Digest: cmp.Or(res.Msg.GetFile().GetDigest(), v.GetDigest()), Snapshot: res.Msg.GetSnapshot().GetDigest()}), nil
 }
 

@@ -253,7 +253,7 @@ func (s *Copies) commitCopies(ctx context.Context, all *raftlogv1.UpdateArtifact
 }
 
 // copyAll begins to copy versions that one runner alone has, where the workspace
-// that they came from is replicated.
+// that they came from is replicated or was on a visit.
 func (k *artifactKeeper) copyAll(ctx context.Context) {
 	view := k.c.Store.Read()
 	list := view.SingleArtifacts(k.after, artifactScan)
@@ -263,11 +263,17 @@ func (k *artifactKeeper) copyAll(ctx context.Context) {
 	}
 	for _, v := range list {
 		policy, _ := k.c.Replicator.PolicyOf(view.Workspace(v.GetWorkspace()))
-		if policy == skerryv1.ReplicateNone && !slices.ContainsFunc(v.GetCopies(), state.PilotName.MatchString) {
+		home := homeWithoutCopy(view, v)
+		goesHome := home != "" && k.c.Links.Get(home) != nil && view.Runner(home).GetDrain().GetMigration() == nil
+		if !goesHome && policy == skerryv1.ReplicateNone && !slices.ContainsFunc(v.GetCopies(), state.PilotName.MatchString) {
 			continue
 		}
 		_, full := k.pool.Go(v.GetId(), func() error {
-			err := k.c.CopyTo(ctx, v, k.c.copyRunner(v))
+			to := home
+			if !goesHome {
+				to = k.c.copyRunner(v)
+			}
+			err := k.c.CopyTo(ctx, v, to)
 			if err != nil && ctx.Err() == nil {
 				k.c.Logger.DebugContext(ctx, "artifact not copied", "version", v.GetId(), "error", err)
 			}

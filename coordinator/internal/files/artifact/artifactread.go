@@ -74,7 +74,7 @@ func seesArtifact(id auth.Identity, view state.Reader, a *raftlogv1.Artifact, v 
 // seesRecord is seesArtifact; but admins see what there is in other projects, too,
 // though not what is in it.
 func seesRecord(id auth.Identity, view state.Reader, a *raftlogv1.Artifact, v *raftlogv1.ArtifactVersion) bool {
-	return a != nil && v != nil && !isSkill(a) && id.Allows(v.GetRunner()) && (id.Role == skerryv1.RoleAdmin || a.GetProject() == view.Agent(id.Subject).GetProject())
+	return a != nil && v != nil && !isSkill(a) && id.Allows(DeclaredOn(view, v)) && (id.Role == skerryv1.RoleAdmin || a.GetProject() == view.Agent(id.Subject).GetProject())
 }
 
 // ListArtifacts implements ArtifactServiceHandler.
@@ -331,7 +331,7 @@ func (s *Service) apiVersion(v *raftlogv1.ArtifactVersion) *skerryv1.ArtifactVer
 	state, copies, damaged := s.stateOf(v)
 	return &skerryv1.ArtifactVersion{Recipe: s.recipeStatus(v), Id: v.GetId(), Number: v.GetNumber(), Digest: v.GetDigest(), Size: v.GetSize(), MediaType: v.GetMediaType(), Preview: v.GetPreview(),
 		Created: v.GetCreated(), BaseVersionId: v.GetBase(), Runners: copies, DamagedRunners: damaged, State: state, Origin: &skerryv1.ArtifactOrigin{Agent: v.GetAgent(),
-			Workspace: v.GetWorkspace(), Runner: v.GetRunner(), Path: v.GetPath(), Snapshot: v.GetSnapshot()}}
+			Workspace: v.GetWorkspace(), Runner: DeclaredOn(s.Store.Read(), v), Path: v.GetPath(), Snapshot: v.GetSnapshot()}}
 }
 
 // TraceArtifacts adds to a revision the artifact that it is a copy of, and those

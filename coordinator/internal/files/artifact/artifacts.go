@@ -196,10 +196,11 @@ func isUnknown(err error) bool {
 
 func (s *Service) recordVersion(ctx context.Context, d declaration, kept *skerryv1.KeptArtifact) (*raftlogv1.ArtifactDeclared, error) {
 	id, info := auth.Caller(ctx), kept.GetFile()
+	runner := runnerToRecord(s.Store.Read(), state.HomeOf(d.to.Workspace), d.to.Link.Name)
 	op := &raftlogv1.DeclareArtifact{ArtifactId: ids.New(ids.Artifact, 0, s.Store.Now()).String(), Name: d.req.GetName(), DefaultName: s.defaultName(id.Subject, d, info.GetPath()),
 		Description: strings.ToValidUTF8(d.req.GetDescription(), "\uFFFD"), MostBytes: s.ProjectBytes.Load()}
 	op.Version = &raftlogv1.ArtifactVersion{Id: d.version, Digest: input.Clip(info.GetDigest(), input.MaxDigest), Size: info.GetSize(), MediaType: input.Clip(kept.GetMediaType(), input.MaxDigest),
-		Preview: input.Clip(kept.GetPreview(), input.MaxDigest), Agent: id.Subject, Workspace: d.to.Workspace.GetId(), Runner: d.to.Link.Name, Path: input.Clip(info.GetPath(), input.MaxPath),
+		Preview: input.Clip(kept.GetPreview(), input.MaxDigest), Agent: id.Subject, Workspace: d.to.Workspace.GetId(), Runner: runner, Path: input.Clip(info.GetPath(), input.MaxPath),
 		Snapshot: input.Clip(d.snapshot, input.MaxDigest), Base: d.req.GetBaseVersionId(), Tree: input.Clip(kept.GetTree(), input.MaxDigest)}
 	if op.GetName() == "" {
 		if err := checkArtifactName(op.GetDefaultName()); err != nil {

@@ -53,7 +53,8 @@ func keepPackage(ctx context.Context, to routing.Target, id, file string) (*raft
 	if len(kept) != 1 || kept[0].GetProblem() != nil {
 		return nil, problem.Missing("path", "%.200q is not a committed regular file", file)
 	}
-	return &raftlogv1.ArtifactVersion{Digest: kept[0].GetFile().GetDigest(), Size: kept[0].GetFile().GetSize(), Tree: kept[0].GetTree(), Agent: ws.GetAgent(), Workspace: ws.GetId()}, nil
+	return &raftlogv1.ArtifactVersion{Digest: kept[0].GetFile().GetDigest(), Size: kept[0].GetFile().GetSize(), Tree: kept[0].GetTree(), Agent: ws.GetAgent(), Workspace: ws.GetId(),
+		Runner: state.HomeOf(ws)}, nil
 }
 
 // PublishSkill implements SkillServiceHandler.
@@ -124,7 +125,9 @@ func (s *Skills) add(ctx context.Context, at routing.Target, project, prefix str
 		return nil, err
 	}
 	view, name := store.Read(), prefix+content.GetSkill().GetName()
-	v.Id, v.Runner, v.Base = id, at.Link.Name, view.ArtifactNamed(project, name).GetLatest()
+	v.Id = id
+	v.Runner = runnerToRecord(view, v.GetRunner(), at.Link.Name)
+	v.Base = view.ArtifactNamed(project, name).GetLatest()
 	if v.Base == "" && len(skillsOf(view, project, prefix)) >= maxSkills {
 		return nil, problem.Limit("", "200 skills and 200 drafts per project", "ask an admin to remove some")
 	}

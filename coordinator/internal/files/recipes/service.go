@@ -112,6 +112,7 @@ func (s Service) admit(ctx context.Context, r *artifact.Recipe, ask *skerryv1.Re
 
 func (s Service) fork(ctx context.Context, id string, r *artifact.Recipe, ask *skerryv1.RerunArtifactRequest, scope scope) error {
 	fork := replication.RecipeFork{Name: id, Runner: ask.GetRunner(), Version: r.Version, OmitSensitive: !r.Own, Rerun: scope.rerun}
+	fork.DeclaredOn = artifact.DeclaredOn(s.Reruns.store.Read(), r.Version)
 	for _, command := range scope.commands {
 		fork.Devices = max(fork.Devices, len(command.GetDevices()))
 		if network := networkOf(command, ask); network != skerryv1.NetworkNone && !slices.Contains(fork.Networks, network) {

@@ -10,6 +10,7 @@ import (
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/internal/fleet/scheduler"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -20,6 +21,8 @@ type RecipeFork struct {
 	Name, Runner  string
 	Version       *raftlogv1.ArtifactVersion
 	OmitSensitive bool
+	// DeclaredOn is the home that the version's workspace had at the declaration.
+	DeclaredOn string
 	// Networks are the policies that the child's commands will name.
 	Networks []string
 	// Devices is the highest number that a command will ask for.
@@ -48,7 +51,7 @@ func (s *ForkService) ChooseRunner(ctx context.Context, f *RecipeFork) (err erro
 		return l != nil && f.Knows(l) && id.Allows(name) && links.Schedule(view.Runner(name), l) == ""
 	}
 	original := view.Workspace(f.Version.GetWorkspace())
-	preferred := []string{original.GetHome(), f.Version.GetRunner(), original.GetRunner(), view.Agent(id.Subject).GetDefaultRunner()}
+	preferred := []string{original.GetHome(), f.DeclaredOn, state.HomeOf(original), view.Agent(id.Subject).GetDefaultRunner()}
 	suits := func(name string) bool { // the pilots of a storage runner bring the devices
 		return fits(name) && (name == original.GetHome() || canRun(s.Links.Get(name), f.Devices))
 	}
