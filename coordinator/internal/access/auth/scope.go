@@ -34,9 +34,9 @@ func (id Identity) Oversees(view state.Reader, agent string) bool {
 }
 
 // MayUse reports whether a workspace is the caller's, or one of its agent's
-// descendants', on a runner that the token is for.
+// descendants', and its home is a runner that the token is for.
 func (id Identity) MayUse(view state.Reader, ws *raftlogv1.Workspace) bool {
-	return ws != nil && id.Allows(ws.GetRunner()) && id.InFamily(view, ws.GetAgent())
+	return ws != nil && id.Allows(state.HomeOf(ws)) && id.InFamily(view, ws.GetAgent())
 }
 
 // UsableWorkspaces lists those that the caller may use.
@@ -46,7 +46,7 @@ func (id Identity) UsableWorkspaces(view state.Reader) (out []*raftlogv1.Workspa
 		all = append(all, view.WorkspacesOfAgent(child.GetName())...)
 	}
 	for _, ws := range all {
-		if id.Allows(ws.GetRunner()) {
+		if id.Allows(state.HomeOf(ws)) {
 			out = append(out, ws)
 		}
 	}

@@ -71,7 +71,10 @@ func (c environmentRouter) environmentNamed(ctx context.Context, field, name, ru
 	}
 	var found *skerryv1.Environment
 	for _, ws := range view.WorkspacesOfAgent(id.Subject) {
-		if runner != "" || state.HomeOf(ws) == first || !id.Allows(ws.GetRunner()) || starter.Is(name) {
+		if runner != "" || state.HomeOf(ws) == first || !id.Allows(state.HomeOf(ws)) || starter.Is(name) {
+			continue
+		}
+		if c.checkKept(state.HomeOf(ws)) != nil {
 			continue
 		}
 		own, _, err := c.environmentsNamed(ctx, state.HomeOf(ws), name)

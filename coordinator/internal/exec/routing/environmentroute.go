@@ -39,7 +39,8 @@ func (c environmentRouter) routeByID(ctx context.Context, kind ids.Kind, field, 
 	if err != nil {
 		return Target{}, err
 	}
-	if runner == "" || !auth.Caller(ctx).Allows(runner) {
+	// An environment that has left with a visiting workspace still belongs to the home.
+	if runner == "" || !auth.Caller(ctx).Allows(cmp.Or(c.Router.Store.Read().WorkspaceWith(text).GetVisitHome(), runner)) {
 		return Target{}, missing
 	}
 	return c.Router.reachRunner(ctx, runner)
@@ -103,8 +104,8 @@ func (c environmentRouter) environmentRunner(ctx context.Context, id, named stri
 		return "", problem.Invalid(field, "leave the runner out, or use an environment of "+named, "the environment is on runner %q", at)
 	}
 	if ws := movedFrom(c.Router.Store.Read(), auth.Caller(ctx).Subject, at); ws != nil && named == "" {
-		return "", problem.Invalid(field, "ship the environment to "+ws.GetRunner()+", or name runner "+at+" to start a new, empty workspace there",
-			"the workspace moved to runner %q, and this environment of runner %q did not move with it", ws.GetRunner(), at)
+		return "", problem.Invalid(field, "ship the environment to "+state.HomeOf(ws)+", or name runner "+at+" to start a new, empty workspace there",
+			"the workspace moved to runner %q, and this environment of runner %q did not move with it", state.HomeOf(ws), at)
 	}
 	return at, nil
 }

@@ -27,6 +27,9 @@ type EnvironmentService struct {
 }
 
 func begun[Req, Res any](ctx context.Context, c *Router, to Target, key string, msg *Req, call unary[Req, Res]) (*connect.Response[Res], error) {
+	if err := checkStartOnVisit(ctx, to); err != nil {
+		return nil, err
+	}
 	end, err := c.beginStart(&to, key != "")
 	if err != nil {
 		return nil, err

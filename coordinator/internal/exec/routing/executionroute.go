@@ -24,7 +24,7 @@ type ExecutionRouter struct {
 
 // holder is the target of calls on one execution: its runner, or its pool.
 type holder interface {
-	// runner returns the runner that has the execution now, or "".
+	// runner returns the runner that has the execution now. It returns "" if there is none, or if the caller's token hides the execution.
 	runner(ctx context.Context) string
 	// route returns the runner for a call, after doing any part of it that no runner can.
 	route(ctx context.Context, call executionCall) (Target, error)
@@ -64,7 +64,7 @@ func (c ExecutionRouter) holderOf(ctx context.Context, kind ids.Kind, text strin
 	case runner == nil:
 		return strayHolder{executions: c, kind: kind, id: id}
 	case runner.GetStorageOnly() || c.Held.Has(ctx, runner.GetName(), id.As(ids.Execution).String()):
-		return poolHolder{held: c.Held, storage: runner.GetName(), id: id.As(ids.Execution).String()}
+		return poolHolder{held: c.Held, storage: runner.GetName(), pooled: runner.GetStorageOnly(), id: id.As(ids.Execution).String()}
 	case c.Router.Links.Open(runner.GetName()) == nil:
 		return strayHolder{executions: c, kind: kind, id: id, home: runner.GetName()}
 	default:
@@ -183,7 +183,7 @@ func (c ExecutionRouter) routeForeign(ctx context.Context, text string) (Target,
 // executionRunner is the name of the runner that an id carries.
 func (c ExecutionRouter) executionRunner(ctx context.Context, text string) (string, error) {
 	runner := c.holderOf(ctx, ids.Execution, text).runner(ctx)
-	if runner == "" || !auth.Caller(ctx).Allows(runner) {
+	if runner == "" {
 		return "", missingExecution(c.Router.Store.Read(), auth.Caller(ctx), text)
 	}
 	return runner, nil
@@ -209,7 +209,7 @@ func (c ExecutionRouter) routeJob(ctx context.Context, job string) (Target, erro
 // routeOutput finds the runner of a saved output.
 func (c ExecutionRouter) routeOutput(ctx context.Context, field, ref string) (Target, error) {
 	runner := c.holderOf(ctx, ids.Output, ref).runner(ctx)
-	if runner == "" || !auth.Caller(ctx).Allows(runner) {
+	if runner == "" {
 		return Target{}, problem.Missing(field, "no such output")
 	}
 	return c.Router.reachRunner(ctx, runner)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/rpcerr"
@@ -76,6 +77,9 @@ func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions,
 	}
 	if w.runner == "" && opts.GetJoin() != "" { // the runner reports an id that is not the agent's
 		if joined, err := s.Executions.RouteOwnExecution(ctx, opts.GetJoin()); err == nil && s.Store.Read().WorkspaceOf(joined.Workspace.GetAgent(), joined.Link.Name) != nil {
+			if caller := auth.Caller(ctx); !caller.Allows(joined.Link.Name) { // the token reaches the execution through its home
+				return nil, caller.OutOfScope(joined.Link.Name, "options.join")
+			}
 			w.runner, w.joins = homeName(s.Store.Read(), joined.Workspace.GetAgent(), joined.Link.Name), joined.Link.Name
 		}
 	}
@@ -139,7 +143,7 @@ func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Requ
 	}
 	partial := ask.GetRunner() == "" && (ask.GetEverybody() || req.Msg.GetAllowPartial())
 	pages, missing, err := FanOut(ctx, asked, partial, func(ctx context.Context, ws *raftlogv1.Workspace) (*skerryv1.ListExecutionsResponse, error) {
-		return s.ask(ctx, ws, ask)
+		return s.askInScope(ctx, ws, ask)
 	})
 	if rpcerr.RunnerGone(err) && ask.GetRunner() == "" {
 		e := rpcerr.From(err)
@@ -208,19 +212,19 @@ func pageRequest(req *skerryv1.ListExecutionsRequest) (*skerryv1.ListExecutionsR
 }
 
 // runnersToAsk gives the agent's workspaces, or the one on the named runner.
-// Runners that the token is not for, or that were removed, are not asked.
+// Runners that were removed are not asked, nor those that the token is not for, except visited ones.
 func (c *Router) runnersToAsk(ctx context.Context, runner string) ([]*raftlogv1.Workspace, error) {
 	view, id := c.Store.Read(), auth.Caller(ctx)
 	if runner == "" {
 		all := withStorage(view, id.Subject, append(withHomes(view, view.WorkspacesOfAgent(id.Subject)), c.formerWorkspaces(view, id.Subject)...))
 		return slices.DeleteFunc(withHosts(c, id.Subject, all), func(ws *raftlogv1.Workspace) bool {
-			return ws.GetLost() || ws.GetRestore() != nil || !id.Allows(ws.GetRunner())
+			return ws.GetLost() || ws.GetRestore() != nil || !mayList(id, ws)
 		}), nil
 	}
 	if err := CheckRunner(view, id, runner, "runner"); err != nil {
 		return nil, err
 	}
-	if away := view.WorkspaceNamed(id.Subject, runner); away.GetVisitHome() != "" && id.Allows(away.GetRunner()) {
+	if away := view.WorkspaceNamed(id.Subject, runner); away.GetVisitHome() != "" {
 		return withHomes(view, []*raftlogv1.Workspace{away}), nil
 	}
 	if ws := recordsOn(c, id.Subject, runner); ws != nil && !ws.GetLost() && ws.GetRestore() == nil {
@@ -244,6 +248,27 @@ func (s *ExecutionService) allRunners(ctx context.Context, runner string) (asked
 		}
 	}
 	return asked, nil
+}
+
+// askInScope is ask without the executions that the caller's token hides. It reads on until the page is full.
+func (s *ExecutionService) askInScope(ctx context.Context, ws *raftlogv1.Workspace, ask *skerryv1.ListExecutionsRequest) (*skerryv1.ListExecutionsResponse, error) {
+	if ask.GetEverybody() {
+		return s.ask(ctx, ws, ask)
+	}
+	out, next := &skerryv1.ListExecutionsResponse{}, proto.CloneOf(ask)
+	hidden := func(e *skerryv1.Execution) bool { return outOfScope(ctx, s.Store.Read(), ws.GetRunner(), e) }
+	for {
+		page, err := s.ask(ctx, ws, next)
+		if err != nil {
+			return nil, err
+		}
+		out.Executions = append(out.Executions, slices.DeleteFunc(page.GetExecutions(), hidden)...)
+		out.NextPageToken = page.GetNextPageToken()
+		if out.GetNextPageToken() == "" || len(out.GetExecutions()) >= int(ask.GetLimit()) {
+			return out, nil
+		}
+		next.PageToken = out.GetNextPageToken()
+	}
 }
 
 func (s *ExecutionService) ask(ctx context.Context, ws *raftlogv1.Workspace, ask *skerryv1.ListExecutionsRequest) (*skerryv1.ListExecutionsResponse, error) {

@@ -144,6 +144,9 @@ func (f forwarder) begin(ctx context.Context, req *message, send func(proto.Mess
 	if to, err = f.route(ctx, req, send); err != nil || !starts {
 		return to, func() {}, err
 	}
+	if err := checkStartOnVisit(ctx, to); err != nil {
+		return Target{}, nil, err
+	}
 	if f.rule.GetRoute() == skerryv1.Route_ROUTE_ENVIRONMENT {
 		to.terms = f.router.changeTerms(to.Workspace)
 	}

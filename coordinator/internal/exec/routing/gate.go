@@ -115,8 +115,8 @@ func (c *Router) Admit(ctx context.Context, ws *raftlogv1.Workspace) (*raftlogv1
 	if err := notDeleted(view, now); err != nil {
 		return nil, err
 	}
-	if now.GetRunner() != ws.GetRunner() && !id.Allows(now.GetRunner()) {
-		return nil, id.OutOfScope(now.GetRunner(), "workspace")
+	if home := state.HomeOf(now); home != state.HomeOf(ws) && !id.Allows(home) {
+		return nil, id.OutOfScope(home, "workspace")
 	}
 	limit := restoreWait
 	if now.GetRestore().GetForkOf() != "" && now.GetHead().GetDetail() == "" { // no attempt has failed

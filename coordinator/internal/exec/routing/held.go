@@ -43,13 +43,19 @@ type HeldExecutions interface {
 type poolHolder struct {
 	held        HeldExecutions
 	storage, id string
+	// pooled is set if storage is a storage runner, and not a home.
+	pooled bool
 }
 
 func (h poolHolder) runner(ctx context.Context) string {
 	if !auth.Caller(ctx).Allows(h.storage) {
-		return h.storage
+		return ""
 	}
-	return h.held.Locate(ctx, h.storage, h.id)
+	runner := h.held.Locate(ctx, h.storage, h.id)
+	if h.pooled { // a token must allow the pilot too, but need not allow a visited runner
+		return inScope(ctx, runner)
+	}
+	return runner
 }
 
 // route waits for a pilot or cancels that wait, and then finds the execution again.

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/rpcerr"
@@ -90,22 +91,19 @@ func (s *NPUService) ListWorkloads(ctx context.Context, req *connect.Request[ske
 
 // ListJobs implements NPUServiceHandler.
 func (s *NPUService) ListJobs(ctx context.Context, req *connect.Request[skerryv1.ListJobsRequest]) (*connect.Response[skerryv1.ListJobsResponse], error) {
-	ask := func(ctx context.Context, runner string) (*connect.Response[skerryv1.ListJobsResponse], error) {
-		res, err := onDevices(ctx, s.Router, runner, req.Msg, rpc.NPUServiceClient.ListJobs)
-		for _, job := range msgOf(res).GetJobs() {
-			s.Executions.describe(ctx, job.GetExecution())
-		}
-		return res, err
-	}
 	asked, err := s.Router.runnersToAsk(ctx, req.Msg.GetRunner())
 	if err != nil {
 		return nil, err
 	}
 	if len(asked) < 2 {
-		return ask(ctx, req.Msg.GetRunner())
+		to, ok, err := s.Router.deviceRunner(ctx, req.Msg.GetRunner())
+		if err != nil || !ok {
+			return connect.NewResponse(&skerryv1.ListJobsResponse{}), err
+		}
+		return s.jobsOn(ctx, to.Link.Name, req.Msg)
 	}
 	pages, missing, err := FanOut(ctx, asked, true, func(ctx context.Context, ws *raftlogv1.Workspace) (*connect.Response[skerryv1.ListJobsResponse], error) {
-		return ask(ctx, ws.GetRunner())
+		return s.jobsOn(ctx, ws.GetRunner(), req.Msg)
 	})
 	if err != nil {
 		return nil, err
@@ -124,6 +122,32 @@ func (s *NPUService) ListJobs(ctx context.Context, req *connect.Request[skerryv1
 	}
 	out.Jobs, out.NextPageToken = NewestPage(out.Jobs, int(cmp.Or(req.Msg.GetLimit(), defaultExecutions)), more)
 	return connect.NewResponse(out), nil
+}
+
+// jobsOn returns a runner's page without the jobs that the caller's token hides. It reads on until the page is full.
+func (s *NPUService) jobsOn(ctx context.Context, runner string, req *skerryv1.ListJobsRequest) (*connect.Response[skerryv1.ListJobsResponse], error) {
+	to, err := s.Router.reachRunner(ctx, runner)
+	if err != nil {
+		return nil, err
+	}
+	var jobs []*skerryv1.Job
+	for next := proto.CloneOf(req); ; {
+		res, err := Forward(ctx, to, next, to.Link.NPU.ListJobs, Reads)
+		if err != nil {
+			return nil, err
+		}
+		for _, job := range res.Msg.GetJobs() {
+			if !outOfScope(ctx, s.Store.Read(), runner, job.GetExecution()) {
+				s.Executions.describe(ctx, job.GetExecution())
+				jobs = append(jobs, job)
+			}
+		}
+		next.PageToken = res.Msg.GetNextPageToken()
+		if limit := int(cmp.Or(req.GetLimit(), defaultExecutions)); next.GetPageToken() == "" || len(jobs) >= limit {
+			res.Msg.Jobs, res.Msg.NextPageToken = NewestPage(jobs, limit, next.GetPageToken() != "")
+			return res, nil
+		}
+	}
 }
 
 // DrainDevice implements NPUServiceHandler.

@@ -27,7 +27,7 @@ type StorageService struct{ Router *Router }
 func (s StorageService) RouteMaintenance(ctx context.Context, sel *skerryv1.WorkspaceSelector) (Target, error) {
 	c := s.Router
 	id, ws := auth.Caller(ctx), c.Store.Read().Workspace(sel.GetId())
-	if id.Role != skerryv1.RoleAdmin || ws == nil || !id.Allows(ws.GetRunner()) || sel.GetBranch() != "" {
+	if id.Role != skerryv1.RoleAdmin || ws == nil || !id.Allows(state.HomeOf(ws)) || sel.GetBranch() != "" {
 		return c.routeExisting(ctx, sel)
 	}
 	return c.enterSelected(ctx, sel, ws)
@@ -40,7 +40,7 @@ func (s StorageService) routeStorage(ctx context.Context, sel *skerryv1.Workspac
 	if ws == nil && auth.Caller(ctx).Role == skerryv1.RoleAdmin && sel.GetBranch() == "" {
 		ws = c.Store.Read().Workspace(sel.GetId())
 	}
-	if ws != nil && auth.Caller(ctx).Allows(ws.GetRunner()) {
+	if ws != nil && auth.Caller(ctx).Allows(state.HomeOf(ws)) {
 		_ = c.Visits.Recall(ctx, ws, true) // otherwise the visited runner serves the call
 	}
 	return s.RouteMaintenance(ctx, sel)

@@ -16,7 +16,7 @@ import (
 )
 
 // strayHolder is the holder of an id whose runner was removed or is not connected.
-// An execution that ran on a visit is still on the visited runner.
+// A command that ran on a visit is still on the visited runner, and a step has a copy at the home.
 type strayHolder struct {
 	executions ExecutionRouter
 	kind       ids.Kind
@@ -26,15 +26,17 @@ type strayHolder struct {
 }
 
 func (h strayHolder) runner(ctx context.Context) string {
-	view, found := h.executions.Router.Store.Read(), ""
-	if h.kind != ids.Output && !view.PoolRunner(h.home) {
-		found = h.visited(ctx, view)
+	view := h.executions.Router.Store.Read()
+	if !view.PoolRunner(h.home) {
+		if found := h.search(ctx, view); found != "" {
+			return found
+		}
 	}
-	if name := cmp.Or(found, h.home); name != "" {
-		return name
+	if h.home != "" {
+		return inScope(ctx, h.home)
 	}
 	// Pilots hand over the steps of environment changes, and the commands of instances.
-	return h.executions.storageWith(ctx, view, h.id.String())
+	return inScope(ctx, h.executions.storageWith(ctx, view, h.id.String()))
 }
 
 func (strayHolder) route(ctx context.Context, call executionCall) (Target, error) {
@@ -43,16 +45,28 @@ func (strayHolder) route(ctx context.Context, call executionCall) (Target, error
 
 func (strayHolder) describe(*skerryv1.Execution) bool { return false }
 
-// connectedHolder is the holder of an id whose runner is connected. That runner has the execution,
-// unless it has lost its data since it sent the execution on a visit.
+// connectedHolder is the holder of an id whose runner is connected. That runner has the execution, unless it has
+// lost its data since it sent the execution on a visit, or has erased the copy of a visitor that ran a step there.
 type connectedHolder struct{ strayHolder }
 
 func (h connectedHolder) runner(ctx context.Context) string {
-	view := h.executions.Router.Store.Read()
-	if h.kind == ids.Output || view.PoolRunner(h.home) || !h.mayHaveVisited(ctx, view) || !h.homeLacks(ctx) {
-		return h.home
+	view, home := h.executions.Router.Store.Read(), inScope(ctx, h.home)
+	if view.PoolRunner(h.home) || !h.mayHaveVisited(ctx, view) {
+		return home
 	}
-	return cmp.Or(h.visited(ctx, view), h.home)
+	if home != "" && h.homeServes(ctx, view) {
+		return home
+	}
+	return cmp.Or(h.search(ctx, view), home)
+}
+
+// homeServes reports whether the runner that the id carries still keeps records for the caller, including this one.
+func (h connectedHolder) homeServes(ctx context.Context, view state.Reader) bool {
+	caller := auth.Caller(ctx)
+	if !slices.Contains(runnersUsedBy(view, caller), h.home) && !h.executions.Router.Links.Census(h.home).HasGuest(caller.Subject) {
+		return false
+	}
+	return h.kind == ids.Output || !h.homeLacks(ctx) // a saved output has no execution
 }
 
 // mayHaveVisited saves a call to the home for agents that have used no other runner.
@@ -65,12 +79,12 @@ func (h connectedHolder) homeLacks(ctx context.Context) bool {
 	return l != nil && l.LacksExecution(ctx, h.id.As(ids.Execution).String())
 }
 
-// visited returns a permanent runner that has the execution, if the caller may know of that, or "".
-func (h strayHolder) visited(ctx context.Context, view state.Reader) string {
+// search returns a permanent runner that has the execution, if the caller may know of that, or "".
+func (h strayHolder) search(ctx context.Context, view state.Reader) string {
 	caller, links := auth.Caller(ctx), h.executions.Router.Links
 	var asked []*raftlogv1.Workspace
 	for _, name := range runnersUsedBy(view, caller) {
-		if caller.Allows(name) && !view.PoolRunner(name) && links.Open(name) != nil {
+		if !view.PoolRunner(name) && links.Open(name) != nil {
 			asked = append(asked, &raftlogv1.Workspace{Runner: name})
 		}
 	}
@@ -83,6 +97,9 @@ func (h strayHolder) visited(ctx context.Context, view state.Reader) string {
 		res, _ := l.Control.FindExecution(ctx, connect.NewRequest(find)) // a runner that fails has nothing to show
 		owner := msgOf(res).GetAgent()
 		if owner == "" || !caller.Oversees(view, owner) {
+			return "", nil
+		}
+		if !caller.Allows(record{l.Name, find.GetExecutionId(), owner, res.Msg.GetWorkspace()}.scope(view)) {
 			return "", nil
 		}
 		return l.Name, nil

@@ -73,28 +73,17 @@ func family(view state.Reader, name string, descendants bool) []string {
 	return names
 }
 
-// stop cancels on the allowed runners where the agents have a workspace or instances.
+// stop cancels the agents' work in the workspaces whose homes are allowed, and in their instances on allowed runners.
 func (s *Stopper) stop(ctx context.Context, agents []string, allows func(runner string) bool, queuedOnly bool, reason string) *skerryv1.CancelWorkResponse {
 	out := &skerryv1.CancelWorkResponse{}
 	out.Cancelled, out.UnreachableRunners = s.CancelHeld(ctx, agents, allows, reason) // first, or they could start
-	byRunner, view := map[string][]string{}, s.Store.Read()
-	for _, agent := range agents {
-		runners := s.Links.Hosts(agent)
-		for _, ws := range view.WorkspacesOfAgent(agent) {
-			runners = append(runners, ws.GetRunner())
-		}
-		for _, runner := range runners {
-			if allows(runner) && view.Runner(runner) != nil {
-				byRunner[runner] = append(byRunner[runner], agent)
-			}
-		}
-	}
+	byRunner := s.workByRunner(agents, allows)
 	runners := slices.Sorted(maps.Keys(byRunner))
 	counts, errs := make([]uint32, len(runners)), make([]error, len(runners))
 	task.Each(runners, links.MaxConcurrent, func(i int, runner string) {
 		errs[i] = rpcerr.Unreachable(runner)
 		if l := s.Links.Get(runner); l != nil {
-			counts[i], errs[i] = stopOn(ctx, l, &skerryv1.StopAgentsRequest{Agents: byRunner[l.Name], QueuedOnly: queuedOnly, Reason: reason})
+			counts[i], errs[i] = byRunner[runner].stop(ctx, l, queuedOnly, reason)
 		}
 	})
 	for i, runner := range runners {

@@ -193,15 +193,18 @@ func (s *Service) currentHead(ctx context.Context, ws *raftlogv1.Workspace) stri
 // ownTransfer finds a transfer of the caller; others' are answered like none.
 func (s *Service) ownTransfer(ctx context.Context, id string) (*raftlogv1.Transfer, error) {
 	t := s.Store.Read().Transfer(id)
-	if t == nil || !ownsTransfer(auth.Caller(ctx), t) {
+	if t == nil || !ownsTransfer(s.Store.Read(), auth.Caller(ctx), t) {
 		return nil, problem.Missing("transferId", "no such transfer")
 	}
 	return t, nil
 }
 
 // ownsTransfer: the caller's agent started it, between runners that its token is for.
-func ownsTransfer(id auth.Identity, t *raftlogv1.Transfer) bool {
-	return t.GetAgent() == id.Subject && id.Allows(t.GetSourceRunner()) && id.Allows(t.GetTargetRunner())
+// The record has the runners that its workspaces were on, which they may have been visiting.
+func ownsTransfer(view state.Reader, id auth.Identity, t *raftlogv1.Transfer) bool {
+	source := id.Allows(t.GetSourceRunner()) || t.GetSourceBranch() == "" && id.MayUse(view, view.Workspace(t.GetSource()))
+	target := id.Allows(t.GetTargetRunner()) || id.MayUse(view, view.Workspace(t.GetTarget()))
+	return t.GetAgent() == id.Subject && source && target
 }
 
 // GetTransfer implements TransferServiceHandler.
@@ -339,7 +342,7 @@ func (s *Service) ListTransfers(ctx context.Context, req *connect.Request[skerry
 	}
 	out := &skerryv1.ListTransfersResponse{}
 	for _, t := range slices.Backward(all) {
-		if (!everybody && !ownsTransfer(id, t)) || (req.Msg.GetPageToken() != "" && t.GetId() >= req.Msg.GetPageToken()) || (req.Msg.GetState() != "" && t.GetState() != req.Msg.GetState()) {
+		if (!everybody && !ownsTransfer(s.Store.Read(), id, t)) || (req.Msg.GetPageToken() != "" && t.GetId() >= req.Msg.GetPageToken()) || (req.Msg.GetState() != "" && t.GetState() != req.Msg.GetState()) {
 			continue
 		}
 		if len(out.Transfers) == limit {
@@ -347,7 +350,7 @@ func (s *Service) ListTransfers(ctx context.Context, req *connect.Request[skerry
 			break
 		}
 		listed := apiTransfer(t)
-		if !ownsTransfer(id, t) {
+		if !ownsTransfer(s.Store.Read(), id, t) {
 			listed.Mappings, listed.Snapshot = nil, ""
 			if listed.Problem != nil {
 				listed.Problem.Message = "" // it may name a file
