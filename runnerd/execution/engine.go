@@ -141,7 +141,7 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 	e.Queries = &Queries{runner: cfg.Runner, journal: j, live: e.live, logs: e.Logs, waitingFor: waitingFor, now: cfg.Now, open: e.ctx}
 	e.Interaction = &Interaction{live: e.live, queries: e.Queries, open: e.ctx}
 	e.Held = &HeldRecords{journal: j, live: e.live, logs: e.Logs, ids: e.Runtime.IDs, now: cfg.Now}
-	e.Retention = &Retention{root: cfg.Dir, keepFor: cfg.KeepLogs, keepMost: cfg.KeepExecutions, journal: j, queries: e.Queries, log: log, now: cfg.Now, open: e.ctx}
+	e.Retention = &Retention{root: cfg.Dir, keepFor: cfg.KeepLogs, keepMost: cfg.KeepExecutions, ids: e.Runtime.IDs, journal: j, queries: e.Queries, log: log, now: cfg.Now, open: e.ctx}
 	e.Instances = &InstanceWork{Instances: noInstances{}, runtime: &e.Runtime}
 	e.Queries.instances = e.Instances
 	e.Gangs = ranks.New(ranks.Config{Runtime: e.Runtime, Dir: cfg.Dir, Journal: j, Launcher: launcher, LogLimits: cfg.GangLog, ReserveAfter: cfg.ReserveAfter,

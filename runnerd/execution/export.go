@@ -26,8 +26,24 @@ const (
 // logFiles match what is needed to read a finished execution's output.
 var logFiles = []string{"log/*", "exit.json"}
 
+// copiedFile in an execution's directory says that its log has been copied to or from another runner.
+const copiedFile = "copied"
+
+// markCopied ignores a failure, which only lets retention keep the log longer.
+func (h *HeldRecords) markCopied(id string) {
+	_ = os.WriteFile(filepath.Join(h.logs.dir(id), copiedFile), nil, 0o600)
+}
+
 // Export sends the record of an agent's finished execution, then its log.
 func (h *HeldRecords) Export(ctx context.Context, agent, id string, send func(*skerryv1.ExecutionPart) error) error {
+	err := h.export(ctx, agent, id, send)
+	if err == nil {
+		h.markCopied(id)
+	}
+	return err
+}
+
+func (h *HeldRecords) export(ctx context.Context, agent, id string, send func(*skerryv1.ExecutionPart) error) error {
 	r, err := h.journal.Execution(ctx, id)
 	if errors.Is(err, journal.ErrNotFound) || err == nil && (r.Agent != agent || !skerryv1.Terminal(r.State)) {
 		return live.Missing(id)
@@ -83,6 +99,7 @@ func (h *HeldRecords) Import(ctx context.Context, r *skerryv1.Execution, parts i
 	if err := importFiles(dir, parts); err != nil {
 		return err
 	}
+	h.markCopied(r.Id)
 	return h.journal.Import(ctx, r)
 }
 

@@ -11,10 +11,14 @@ import (
 	"time"
 
 	"skerry.internal/proto/ids"
+	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/runnerd/journal"
 )
 
 const retentionInterval = 10 * time.Minute
+
+// maxAwaited limits the logs that are kept beyond keepMost, because the runner that held their execution has not fetched them.
+const maxAwaited = 1000
 
 // erasePage is how many records are read or deleted in one step.
 const erasePage = 500
@@ -24,6 +28,7 @@ type Retention struct {
 	root     string
 	keepFor  time.Duration
 	keepMost int
+	ids      *live.IDSource
 	journal  *journal.Journal
 	queries  *Queries
 	log      *slog.Logger
@@ -39,7 +44,7 @@ func (r *Retention) retain() {
 		return
 	}
 	oldest := r.now().Add(-r.keepFor)
-	kept := 0
+	kept, awaited := 0, 0
 	var gone []string
 	for i := len(entries) - 1; i >= 0; i-- {
 		name, _, _ := strings.Cut(entries[i].Name(), ".")
@@ -51,6 +56,10 @@ func (r *Retention) retain() {
 			kept++
 			continue
 		}
+		if awaited < maxAwaited && id.Time().After(oldest) && r.isAwaited(name) {
+			awaited++
+			continue
+		}
 		if err := os.RemoveAll(filepath.Join(r.root, entries[i].Name())); err != nil {
 			r.log.Error("retention", "execution", entries[i].Name(), "err", err)
 		} else {
@@ -58,6 +67,15 @@ func (r *Retention) retain() {
 		}
 	}
 	r.trim(gone)
+}
+
+// isAwaited reports whether another runner has held an execution, and has not fetched its log.
+func (r *Retention) isAwaited(id string) bool {
+	if !r.ids.Foreign(id) {
+		return false
+	}
+	_, err := os.Stat(filepath.Join(r.root, id, copiedFile))
+	return err != nil
 }
 
 // trim removes the text from the records of executions whose logs are gone.

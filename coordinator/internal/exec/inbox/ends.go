@@ -39,6 +39,8 @@ type Completions struct {
 	Seen    *Seen
 	Spoiled *spoiled.Counter
 	Logger  *slog.Logger
+	// StepEnded, if set, gets the runner's own executions that were part of other work.
+	StepEnded func(runner, agent, id string)
 }
 
 // FollowEnds takes over the ends that the runner tells until ctx ends. It goes
@@ -125,6 +127,20 @@ func (s *Completions) commitEnds(ctx context.Context, stop func(), l *links.Link
 		}
 		s.countFaults(l, batch)
 		s.markStandIns(op, l)
+		s.passSteps(l, batch)
+	}
+}
+
+func (s *Completions) passSteps(l *links.Link, batch []toldEnds) {
+	if s.StepEnded == nil {
+		return
+	}
+	for _, told := range batch {
+		for _, end := range told.msg.GetEnds() {
+			if id, err := ids.Parse(ids.Execution, end.GetExecutionId()); err == nil && id.Runner() == l.Number && end.GetStep() {
+				s.StepEnded(l.Name, end.GetAgent(), end.GetExecutionId())
+			}
+		}
 	}
 }
 

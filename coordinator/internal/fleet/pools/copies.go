@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
@@ -26,6 +27,7 @@ type copies struct {
 	store        statestore.Store
 	links        links.Directory
 	jobs         *jobs
+	steps        *steps
 	collectUsage func(ctx context.Context, runner string) error
 	// checked is the time of the last round that looked at them, and any says that it found some.
 	checked time.Time
@@ -95,10 +97,21 @@ func (c *copies) drop(ctx context.Context, workspace string) error {
 			if err := c.collectUsage(ctx, b.GetRunner()); err != nil {
 				return err
 			}
+			if err := c.saveSteps(ctx, b); err != nil {
+				return err
+			}
 		}
 		if err := dropBranch(ctx, c.store, c.links.Get(b.GetRunner()), b, !last); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (c *copies) saveSteps(ctx context.Context, b *raftlogv1.Branch) error {
+	l := c.links.Get(b.GetRunner())
+	if l == nil {
+		return rpcerr.Unreachable(b.GetRunner())
+	}
+	return c.steps.copyAll(ctx, l, c.store.Read().Workspace(b.GetWorkspace()))
 }

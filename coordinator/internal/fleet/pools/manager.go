@@ -75,6 +75,7 @@ type Manager struct {
 	lifecycle  *lifecycle
 	visitor    *visitor
 	copies     *copies
+	steps      *steps
 	shares     *scheduler.Scheduler
 }
 
@@ -95,7 +96,8 @@ func New(cfg Config) *Manager {
 	m.visitor = &visitor{store: m.store, links: m.links, workspaces: cfg.Mover, queue: m.queue, jobs: m.jobs, dispatcher: m.dispatcher,
 		finder: finder, chips: cfg.Scheduler.Source(m.mu.wake)}
 	m.Executions = &Executions{store: m.store, links: m.links, queue: m.queue, fleet: m.fleet, visitor: m.visitor, seen: cfg.Seen, logger: cfg.Logger}
-	m.copies = &copies{store: m.store, links: m.links, jobs: m.jobs, collectUsage: cfg.CollectUsage}
+	m.steps = &steps{store: m.store, links: m.links, queue: m.queue, jobs: m.jobs}
+	m.copies = &copies{store: m.store, links: m.links, jobs: m.jobs, steps: m.steps, collectUsage: cfg.CollectUsage}
 	m.Visits = &Visits{store: m.store, links: m.links, queue: m.queue, submitter: m.Submitter, finder: finder, visitor: m.visitor, scheduler: cfg.Scheduler}
 	m.reset()
 	return m
@@ -110,6 +112,7 @@ func (m *Manager) reset() {
 	m.queue.unlisted = map[string]*entry{}
 	m.queue.instancePools = map[string]string{}
 	m.jobs.byID = map[string]*job{}
+	m.steps.ended = map[string]endedStep{}
 	m.visitor.stays, m.visitor.unread = map[string]*stay{}, map[string]bool{}
 }
 
@@ -170,9 +173,10 @@ func (m *Manager) round(ctx context.Context) time.Duration {
 	s.schedule(ctx)
 	m.mover.dropBranches(ctx, view)
 	visits := m.visitor.round(ctx, view)
+	copying := m.steps.round(ctx, view)
 	kept := m.copies.round(ctx, view)
 	switch {
-	case visits || len(view.Pools())+len(view.StorageRunners()) > 0:
+	case visits || copying || len(view.Pools())+len(view.StorageRunners()) > 0:
 		return planEvery
 	case kept:
 		return copiesEvery
