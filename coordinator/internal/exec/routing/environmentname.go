@@ -100,7 +100,12 @@ func (c environmentRouter) environmentsNamed(ctx context.Context, runner, name s
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, e := range res.Msg.GetEnvironments() {
+	own, base = pickNamed(ctx, res.Msg.GetEnvironments(), name)
+	return own, base, nil
+}
+
+func pickNamed(ctx context.Context, all []*skerryv1.Environment, name string) (own, base *skerryv1.Environment) {
+	for _, e := range all {
 		switch {
 		case !strings.EqualFold(e.GetName(), name):
 		case e.GetAgent() == auth.Caller(ctx).Subject:
@@ -109,7 +114,7 @@ func (c environmentRouter) environmentsNamed(ctx context.Context, runner, name s
 			base = e
 		}
 	}
-	return own, base, nil
+	return own, base
 }
 
 func (c environmentRouter) listEnvironments(ctx context.Context, runner string) (*connect.Response[skerryv1.ListEnvironmentsResponse], error) {

@@ -138,7 +138,18 @@ func (c *Launcher) MountTarget(ctx context.Context, req *skerryv1.StartInstanceR
 	if err := c.Prepare(ctx, w.runner); err != nil {
 		return Target{}, err
 	}
-	if err := c.Router.Recall(ctx, &skerryv1.WorkspaceSelector{Runner: w.runner}); err != nil {
+	selector := &skerryv1.WorkspaceSelector{Runner: w.runner}
+	if home := c.Router.selected(ctx, selector).GetVisitHome(); home != "" && !spec.GetWorkspace() {
+		id, err := environments.usableAtHome(ctx, field, spec.GetEnvironmentId(), w.runner, home)
+		if err != nil {
+			return Target{}, err
+		}
+		if id != "" {
+			spec.EnvironmentId = id
+			return InstanceRouter{c.Router}.Reach(auth.Caller(ctx).Subject, home, "runner")
+		}
+	}
+	if err := c.Router.Recall(ctx, selector); err != nil {
 		return Target{}, err
 	}
 	if spec.GetEnvironmentId() != "" {
