@@ -144,5 +144,15 @@ func (c environmentRouter) listOn(ctx context.Context, runner string) (*connect.
 	if err != nil {
 		return nil, err
 	}
-	return Forward(ctx, to, &skerryv1.ListEnvironmentsRequest{Runner: runner}, to.Link.Environments.ListEnvironments, Reads)
+	off := false
+	list := func(ctx context.Context, req *connect.Request[skerryv1.ListEnvironmentsRequest]) (*connect.Response[skerryv1.ListEnvironmentsResponse], error) {
+		res, err := to.Link.Environments.ListEnvironments(ctx, req)
+		off = lacksMethod(err)
+		return res, err
+	}
+	res, err := Forward(ctx, to, &skerryv1.ListEnvironmentsRequest{Runner: runner}, list, Reads)
+	if off {
+		return nil, environmentsOff(runner)
+	}
+	return res, err
 }

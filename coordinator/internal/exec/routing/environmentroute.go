@@ -43,6 +43,9 @@ func (c environmentRouter) routeByID(ctx context.Context, kind ids.Kind, field, 
 	if runner == "" || !auth.Caller(ctx).Allows(cmp.Or(c.Router.Store.Read().WorkspaceWith(text).GetVisitHome(), runner)) {
 		return Target{}, missing
 	}
+	if err := c.checkKept(runner); err != nil {
+		return Target{}, err
+	}
 	return c.Router.reachRunner(ctx, runner)
 }
 

@@ -60,6 +60,9 @@ func (s *EnvironmentService) ListEnvironments(ctx context.Context, req *connect.
 	if view.Runner(name) == nil {
 		return nil, UnknownRunner(view, id, name, "runner")
 	}
+	if err := s.Router.environments().checkKept(name); err != nil { // the runner that its workspace visits may keep some
+		return nil, err
+	}
 	return s.Router.environments().listEnvironments(ctx, name)
 }
 
@@ -102,5 +105,10 @@ func (c environmentRouter) checkKept(runner string) error {
 	if serves := l.Inventory().Serves; len(serves) == 0 || slices.Contains(serves, skerryv1.PermissionEnvironments) {
 		return nil
 	}
-	return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner, or ask the runner's admin (environments.enabled)", "runner %q keeps no environments", runner)
+	return environmentsOff(runner)
+}
+
+func environmentsOff(runner string) error {
+	return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner, or ask the runner's admin (environments.enabled)",
+		"runner %q keeps no environments: they are turned off", runner)
 }
