@@ -191,7 +191,7 @@ func (c *Coordinator) wireRunners() {
 	c.reruns = recipes.NewReruns(c.node, c.commands, c.artifacts.Recipes, c.guard.Check, c.logger)
 	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.executions, Logger: c.logger}
 	c.completions.StepEnded = c.pools.StepEnded
-	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger, CancelHeld: c.pools.Executions.CancelAgents}
+	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger, CancelHeld: c.pools.Executions.CancelAgents, StopOnVisited: routing.StopOnVisited}
 	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect, Holds: c.pools.Executions.Holds}
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Events: &c.events, Completions: c.completions, Grants: c.grants, Heads: c.heads,
 		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Holdings: c.holdings, Refuse: c.observer.Refuser(), Logger: c.logger,

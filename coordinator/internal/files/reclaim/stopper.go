@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -28,6 +29,8 @@ type Stopper struct {
 	Logger *slog.Logger
 	// CancelHeld cancels what agents have waiting for pilots.
 	CancelHeld func(ctx context.Context, agents []string, allows func(runner string) bool, reason string) (cancelled uint32, unreachable []string)
+	// StopOnVisited cancels either the executions of a visiting workspace, or its agent's other work on that runner.
+	StopOnVisited func(ctx context.Context, l *links.Link, visitor *raftlogv1.Workspace, ofVisitor, queuedOnly bool, reason string) (uint32, error)
 }
 
 // CancelWork implements WorkServiceHandler.
@@ -83,7 +86,7 @@ func (s *Stopper) stop(ctx context.Context, agents []string, allows func(runner 
 	task.Each(runners, links.MaxConcurrent, func(i int, runner string) {
 		errs[i] = rpcerr.Unreachable(runner)
 		if l := s.Links.Get(runner); l != nil {
-			counts[i], errs[i] = byRunner[runner].stop(ctx, l, queuedOnly, reason)
+			counts[i], errs[i] = s.stopWork(ctx, l, byRunner[runner], queuedOnly, reason)
 		}
 	})
 	for i, runner := range runners {
