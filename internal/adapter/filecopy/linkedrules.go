@@ -65,6 +65,10 @@ func (r linkedRules) MayRename(file string) bool {
 	return slices.ContainsFunc(r.targetNames(file), r.rules.MayRename)
 }
 
+func (r linkedRules) MayDepend(file string) bool {
+	return slices.ContainsFunc(r.targetNames(file), r.rules.MayDepend)
+}
+
 func (r linkedRules) Match(file string) bool {
 	hasUnlistedNames := len(r.links.names(file)) == maxNames
 	return hasUnlistedNames || slices.ContainsFunc(r.targetNames(file), r.rules.Match)

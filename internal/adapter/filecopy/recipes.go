@@ -35,15 +35,11 @@ func (t *timing) followRecipes() {
 	// A prerequisite that an earlier sync has renewed is newer only at the destination.
 	outdatedAtSource := t.project.targets.NewerPrerequisites(atSource, t.sourceTimes())
 	mayBeOutdated := t.mayBeOutdated(atSource)
-	hasPrerequisites := t.mayBeOutdated(withoutTimes(current))
-	for file := range t.project.targets.NewerPrerequisites(withoutTimes(current), t.survey().sources) { // also ignored ones, and those above
-		hasPrerequisites[file] = true
-	}
 	var missed []*step
 	for file, s := range current {
 		isEqual := s.from != nil && s.from.version().same(s.to.version())
 		isOutdated := !outdatedByCopy[file].IsZero() && !outdatedAtSource[file].IsZero()
-		mayNeedFiles := hasPrerequisites[file] || t.survey().unseen || t.project.targets.MayRename(file)
+		mayNeedFiles := t.project.targets.MayDepend(file) || t.survey().unseen
 		switch {
 		case s.to.isDir() && t.source.top.at(s.path).isDir() && !mayNeedFiles: // make would not rebuild it after rsync either
 		case isEqual && isOutdated:

@@ -166,7 +166,7 @@ func (p *parser) reference(text string, at place) []string {
 }
 
 func (p *parser) variable(name string, at place) (all []string) {
-	if p.overridden || p.expanding[name] || !p.spend(len(p.variables.computed)) {
+	if p.expanding[name] || !p.spend(len(p.variables.computed)) {
 		return []string{p.unknown()}
 	}
 	p.expanding[name] = true
@@ -174,6 +174,9 @@ func (p *parser) variable(name string, at place) (all []string) {
 	values := p.variables.possible(name)
 	if p.onlyCertain {
 		values = p.variables.certain(name)
+	}
+	if p.overridden {
+		values = append(slices.Clip(values), anyText)
 	}
 	if !at.joined || p.variables.appended[name] {
 		return p.list(p.expand(strings.Join(values, " "), at), at)

@@ -48,7 +48,7 @@ type parser struct {
 	otherTargets []string
 	// onlyCertain makes an expansion leave out the names that are only possible.
 	onlyCertain bool
-	// overridden is set while each variable may have any value.
+	// overridden is set while each variable may also have any other value.
 	overridden bool
 	// phony has the unexpanded words that are declared to be no files, and suffixes has those of .SUFFIXES.
 	phony, suffixes map[string]bool

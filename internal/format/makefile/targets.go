@@ -54,6 +54,9 @@ type Targets struct {
 	allUncertain bool
 	// renamed has the targets for any values of their variables.
 	renamed pathSet
+	// dependent has the targets whose rules list a prerequisite. allDependent is set if it may lack one.
+	dependent    pathSet
+	allDependent bool
 	// vague has the directories below which any file may be a target.
 	vague map[string]bool
 	// needsUnknown is set if only make can compute a prerequisite, and needsAbsolute if one has an absolute path.
@@ -96,7 +99,7 @@ func isOtherBuildFile(name string) bool {
 // Read returns the targets of some build files.
 func Read(tree Tree, buildFiles []string) *Targets {
 	t := &Targets{tree: tree, named: newPathSet(), needed: newPathSet(), inputs: newPathSet(), uncertain: newPathSet(),
-		renamed: newPathSet(), vague: map[string]bool{}, makeDirs: map[string]bool{}, opened: map[string]bool{}}
+		renamed: newPathSet(), dependent: newPathSet(), vague: map[string]bool{}, makeDirs: map[string]bool{}, opened: map[string]bool{}}
 	var others []string
 	for _, file := range slices.SortedFunc(slices.Values(buildFiles), topFirst) {
 		dir, name := path.Dir(file), path.Base(file)
@@ -164,6 +167,9 @@ func (t *Targets) addMakefile(file, top string, workDirs []string) {
 		t.allUncertain = true
 	}
 	t.renamed.addAll(workDirs, r.parser.renamedTargets())
+	if !t.dependent.addAll(workDirs, r.parser.dependentTargets()) {
+		t.allDependent = true
+	}
 	t.needsVariable = t.needsVariable || slices.ContainsFunc(r.parser.prerequisites, usesVariable)
 	t.parsed = append(t.parsed, parsedMakefile{dir, r.parser})
 	t.needsAbsolute = t.needsAbsolute || slices.Contains(r.prerequisites, absolute)

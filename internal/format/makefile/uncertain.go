@@ -39,7 +39,7 @@ func (m missingTargets) Time(file string) time.Time {
 }
 
 // uncertainTargets returns patterns for the targets that have a prerequisite which only make can compute, or a rule in a conditional.
-func (p *parser) uncertainTargets() (patterns []string) {
+func (p *parser) uncertainTargets() []string {
 	lists := slices.Clone(p.otherTargets)
 	p.remaining = maxExpansion * p.size
 	p.onlyCertain = true
@@ -52,10 +52,6 @@ func (p *parser) uncertainTargets() (patterns []string) {
 			lists = append(lists, anyText)
 		}
 	}
-	p.remaining = maxExpansion * p.size
 	p.onlyCertain = false
-	for _, word := range p.words(lists) {
-		patterns = append(patterns, patternOf(word))
-	}
-	return patterns
+	return p.patterns(lists)
 }
