@@ -265,7 +265,7 @@ type InboxEntry struct {
 	// Number in this inbox: a cursor.
 	Seq  uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	Time *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
-	// "execution_end", "environment_end", "timer", "transfer_end", "workspace_lost", "workspace_restored", "workspace_pruned", "executions_lost" or "instances_lost".
+	// "execution_end", "environment_end", "timer", "transfer_end", "workspace_lost", "workspace_restored", "workspace_pruned", "workspace_away", "executions_lost" or "instances_lost".
 	Kind string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
 	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
 	// The execution, revision, timer or transfer.

@@ -2425,7 +2425,7 @@ class InboxEntry(Message):
     time: datetime.datetime | None = None
 
     kind: str = ""
-    """"execution_end", "environment_end", "timer", "transfer_end", "workspace_lost", "workspace_restored", "workspace_pruned", "executions_lost" or "instances_lost"."""
+    """"execution_end", "environment_end", "timer", "transfer_end", "workspace_lost", "workspace_restored", "workspace_pruned", "workspace_away", "executions_lost" or "instances_lost"."""
 
     text: str = ""
 
