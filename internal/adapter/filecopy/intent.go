@@ -4,6 +4,8 @@ import (
 	"context"
 	"path"
 	"time"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // intent is a change that a copy has recorded before it makes it. If the copy is killed, the next
@@ -14,6 +16,8 @@ type intent struct {
 	Upload bool
 	// Replaced is the modification time of the destination's entry before the change, in Unix nanoseconds.
 	Replaced int64
+	// ReplacedContent is that entry's version.Content. Older records lack it.
+	ReplacedContent string
 }
 
 // intend notes a step's result. It takes effect once the record is saved.
@@ -22,6 +26,7 @@ func (p *planner) intend(s step, result version) {
 	v.Pending = &intent{Result: result, Upload: p.upload}
 	if s.to != nil {
 		v.Pending.Replaced = s.to.modified.UnixNano()
+		v.Pending.ReplacedContent = s.to.version().Content
 	}
 	p.record.changes[p.record.key(s.path)] = v
 }
@@ -74,5 +79,11 @@ func (i *intent) wasUploaded(ctx context.Context, there *remote, far side, at st
 	if untouched || i.Result.Content == "" {
 		return false, nil
 	}
-	return there.hasHad(ctx, at, i.Result, &replaced)
+	return there.hasHad(ctx, at, i.Result, i.isReplaced)
+}
+
+// isReplaced reports whether a revision has left the entry that the change was to replace. The time alone cannot tell,
+// because the history has no revision for a touch.
+func (i *intent) isReplaced(file *skerryv1.FileInfo) bool {
+	return hasContent(file, i.ReplacedContent) || file.GetMtime().AsTime().Equal(time.Unix(0, i.Replaced))
 }

@@ -61,10 +61,6 @@ func (r linkedRules) MayName(file string) bool {
 	return slices.ContainsFunc(r.targetNames(file), r.rules.MayName)
 }
 
-func (r linkedRules) MayRename(file string) bool {
-	return slices.ContainsFunc(r.targetNames(file), r.rules.MayRename)
-}
-
 func (r linkedRules) MayDepend(file string) bool {
 	return slices.ContainsFunc(r.targetNames(file), r.rules.MayDepend)
 }

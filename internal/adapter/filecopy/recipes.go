@@ -15,14 +15,24 @@ import (
 // An equal target gets the source's time, as with rsync, even if the sync brings nothing: a failed recipe may have rewritten it.
 // A target that the sync keeps may be a hand edit, so it only gets a warning.
 func (t *timing) followRecipes() {
-	if !t.hasBuildFiles {
-		return
+	rest := t.followNamedTargets()
+	for _, s := range t.shared {
+		if !t.project.names(s.path) {
+			rest = append(rest, s)
+		}
 	}
-	t.followUnnamedTargets()
+	t.takeSourceTimes(rest)
+}
+
+// followNamedTargets returns the equal targets that no known rule would outdate at the source's time.
+func (t *timing) followNamedTargets() (rest []*step) {
+	if !t.hasBuildFiles {
+		return nil
+	}
 	changes := t.arrivingChanges()
 	targets := t.targetsNewerAtDest()
 	if len(targets) == 0 {
-		return
+		return nil
 	}
 	atSource := map[string]time.Time{}
 	for file, s := range targets {
@@ -47,6 +57,8 @@ func (t *timing) followRecipes() {
 		case len(changes) == 0 && t.listsAsSkipped(s.path):
 		case !isEqual, mayBeOutdated[file], t.survey().hasSourceAfter(s.from.modified):
 			missed = append(missed, t.forWarning(s))
+		default:
+			rest = append(rest, s)
 		}
 	}
 	cause := "if their recipes have failed"
@@ -54,6 +66,7 @@ func (t *timing) followRecipes() {
 		cause += ", or read " + firstNames(changes) + " without a rule that says so"
 	}
 	t.warn(cause+", run make -B at the destination for these outputs", missed)
+	return rest
 }
 
 // forWarning returns a step that warn names even if it is a directory.

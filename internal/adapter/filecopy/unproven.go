@@ -133,9 +133,8 @@ func (r *remote) prove(ctx context.Context, claims versions, far side) (versions
 	return proven, err
 }
 
-// hasHad searches the history of p for v. If until is set, it stops at the revision that left a file with that time.
-func (r *remote) hasHad(ctx context.Context, p string, v version, until *time.Time) (bool, error) {
-	digest := fmt.Sprintf("sha256:%x", v.Content)
+// hasHad searches the history of p for v. If until is set, it stops at the newest revision whose file meets that.
+func (r *remote) hasHad(ctx context.Context, p string, v version, until func(*skerryv1.FileInfo) bool) (bool, error) {
 	req := &skerryv1.FileHistoryRequest{Workspace: r.workspace, Path: literal(path.Join(r.path, p)), Limit: 1000}
 	for {
 		res, err := r.api.FileHistory(ctx, connect.NewRequest(req))
@@ -145,10 +144,10 @@ func (r *remote) hasHad(ctx context.Context, p string, v version, until *time.Ti
 			return false, err
 		}
 		for _, change := range res.Msg.Revisions {
-			if until != nil && change.File.GetMtime().AsTime().Equal(*until) {
+			if until != nil && until(change.File) {
 				return false, nil
 			}
-			if change.PreviousDigest == digest || change.File.GetDigest() == digest || v.Kind == "symlink" && change.File.GetSymlinkTarget() == v.Content {
+			if change.PreviousDigest == contentDigest(v.Content) || hasContent(change.File, v.Content) {
 				return true, nil
 			}
 		}
@@ -156,4 +155,11 @@ func (r *remote) hasHad(ctx context.Context, p string, v version, until *time.Ti
 			return false, nil
 		}
 	}
+}
+
+func contentDigest(content string) string { return fmt.Sprintf("sha256:%x", content) }
+
+// hasContent reports whether a file or symlink has a version.Content, which is not empty.
+func hasContent(file *skerryv1.FileInfo, content string) bool {
+	return content != "" && (file.GetDigest() == contentDigest(content) || file.GetSymlinkTarget() == content)
 }

@@ -175,9 +175,6 @@ func (p *parser) variable(name string, at place) (all []string) {
 	if p.onlyCertain {
 		values = p.variables.certain(name)
 	}
-	if p.overridden {
-		values = append(slices.Clip(values), anyText)
-	}
 	if !at.joined || p.variables.appended[name] {
 		return p.list(p.expand(strings.Join(values, " "), at), at)
 	}

@@ -18,7 +18,7 @@ const maxIncludes = 200
 const headers = "%.h %.hh %.hpp %.hxx %.cuh"
 
 // opaque are the directives that add rules which are not in the text, or that move targets to other directories.
-var opaque = []string{"load", "vpath", "VPATH", ".RECIPEPREFIX"}
+var opaque = []string{"load", "vpath", "VPATH", ".RECIPEPREFIX", ".EXTRA_PREREQS"}
 
 // includes are the directives that read other files.
 var includes = []string{"include", "-include", "sinclude"}
@@ -48,8 +48,6 @@ type parser struct {
 	otherTargets []string
 	// onlyCertain makes an expansion leave out the names that are only possible.
 	onlyCertain bool
-	// overridden is set while each variable may also have any other value.
-	overridden bool
 	// phony has the unexpanded words that are declared to be no files, and suffixes has those of .SUFFIXES.
 	phony, suffixes map[string]bool
 	// usedOutsideDir is set when a path is expanded whose directory comes from the environment, as in $(HOME)/data.

@@ -26,7 +26,7 @@ var errTooLarge = errors.New("the Makefiles are too large")
 var defaultNames = []string{"Makefile", "makefile", "GNUmakefile"}
 
 // makefileSuffixes are those of the files for make -f and include.
-var makefileSuffixes = []string{".mk", ".mak", ".make", ".Makefile"}
+var makefileSuffixes = []string{".mk", ".mak", ".make", ".Makefile", ".makefile"}
 
 // builtIn maps the suffix of a target of make's built-in rules to the suffixes of its possible sources.
 var builtIn = map[string][]string{
@@ -52,8 +52,6 @@ type Targets struct {
 	// uncertain has the targets with a prerequisite that NewerPrerequisites does not see. allUncertain is set if it may lack one.
 	uncertain    pathSet
 	allUncertain bool
-	// renamed has the targets for any values of their variables.
-	renamed pathSet
 	// dependent has the targets whose rules list a prerequisite. allDependent is set if it may lack one.
 	dependent    pathSet
 	allDependent bool
@@ -99,7 +97,7 @@ func isOtherBuildFile(name string) bool {
 // Read returns the targets of some build files.
 func Read(tree Tree, buildFiles []string) *Targets {
 	t := &Targets{tree: tree, named: newPathSet(), needed: newPathSet(), inputs: newPathSet(), uncertain: newPathSet(),
-		renamed: newPathSet(), dependent: newPathSet(), vague: map[string]bool{}, makeDirs: map[string]bool{}, opened: map[string]bool{}}
+		dependent: newPathSet(), vague: map[string]bool{}, makeDirs: map[string]bool{}, opened: map[string]bool{}}
 	var others []string
 	for _, file := range slices.SortedFunc(slices.Values(buildFiles), topFirst) {
 		dir, name := path.Dir(file), path.Base(file)
@@ -166,7 +164,6 @@ func (t *Targets) addMakefile(file, top string, workDirs []string) {
 	if len(workDirs) > 1 || !t.uncertain.addAll(workDirs, r.parser.uncertainTargets()) {
 		t.allUncertain = true
 	}
-	t.renamed.addAll(workDirs, r.parser.renamedTargets())
 	if !t.dependent.addAll(workDirs, r.parser.dependentTargets()) {
 		t.allDependent = true
 	}

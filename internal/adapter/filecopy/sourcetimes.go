@@ -1,0 +1,71 @@
+package filecopy
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"sync"
+	"time"
+)
+
+// takeSourceTimes gives directories and equal files that are newer at the destination the source's time, as rsync does.
+// Whatever the known rules say, each may be a target whose recipe has failed: make can compute a name, get one on
+// its command line, or read a Makefile with any name.
+//
+// An older time can also hide an entry's change from the outputs that need it. So a likely prerequisite keeps its time and
+// gets a warning. Any other file gets a warning with its new time.
+func (t *timing) takeSourceTimes(entries []*step) {
+	rules := t.project.targets
+	outputTimes := sync.OnceValues(t.timesOfOutputs)
+	var kept, hidden []*step
+	for _, s := range entries {
+		if !t.staysNewerAtDest(s) {
+			continue
+		}
+		file := path.Join(t.project.synced, s.path)
+		outdates := func(times []time.Time) bool { return anyBetween(times, s.from.modified, s.time.Add(-time.Nanosecond)) }
+		isUnneededDir := s.to.isDir() && !rules.MayNeed(file)
+		mayBeComputed := rules.MayName(file) && !rules.Names(file) && !isUnneededDir
+		if mayBeComputed {
+			kept = append(kept, t.forWarning(s))
+			continue
+		}
+		if rules.MayBeInput(file) || rules.IsSource(file) || rules.NeedsVariable() {
+			all, own := outputTimes()
+			mayOutdateAny := outdates(all) || t.building || t.survey().unseenOutputs
+			if rules.IsSource(file) && mayOutdateAny {
+				kept = append(kept, t.forWarning(s))
+				continue
+			}
+			if wasUsed := anyBetween(all, s.time, time.Now()); wasUsed && rules.IsSource(file) {
+				continue // a sync back must still bring this touch
+			}
+			if outdates(own) {
+				hidden = append(hidden, s)
+			}
+		}
+		s.time = s.from.modified
+	}
+	t.warn("only make can compute some targets; if one of these is such a target and its recipe has failed or changed, run make -B at the destination", kept)
+	t.warn("these equal files get the source's older time; if the destination's outputs were built from their earlier content, run make -B there", hidden)
+}
+
+// staysNewerAtDest excludes the files that a sync has renewed, and the entries that its report lists anyway.
+func (t *timing) staysNewerAtDest(s *step) bool {
+	if s.to == nil || s.renews || !s.isNewerAtDest() || !s.time.After(s.from.modified) {
+		return false
+	}
+	wasRenewed := t.record.shared(s.path).Renewed == s.to.modified.UnixNano()
+	return !wasRenewed && !t.listsAsSkipped(s.path)
+}
+
+// timesOfOutputs returns the sorted times of the destination's possible outputs, and of those that the source lacks or has in another version.
+func (t *timing) timesOfOutputs() (all, own []time.Time) {
+	outputs := maps.Clone(t.survey().outputs)
+	maps.Copy(outputs, t.project.ownChanges().times)
+	all = slices.SortedFunc(maps.Values(outputs), time.Time.Compare)
+	for _, s := range t.shared {
+		delete(outputs, path.Join(t.project.synced, s.path))
+	}
+	return all, slices.SortedFunc(maps.Values(outputs), time.Time.Compare)
+}
