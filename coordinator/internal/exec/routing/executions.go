@@ -75,15 +75,28 @@ func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions,
 	if w.needs, err = needsOf(ctx, w.prefix, opts); err != nil {
 		return nil, err
 	}
-	if w.runner == "" && opts.GetJoin() != "" { // the runner reports an id that is not the agent's
-		if joined, err := s.Executions.RouteOwnExecution(ctx, opts.GetJoin()); err == nil && s.Store.Read().WorkspaceOf(joined.Workspace.GetAgent(), joined.Link.Name) != nil {
-			if caller := auth.Caller(ctx); !caller.Allows(joined.Link.Name) { // the token reaches the execution through its home
-				return nil, caller.OutOfScope(joined.Link.Name, "options.join")
-			}
-			w.runner, w.joins = homeName(s.Store.Read(), joined.Workspace.GetAgent(), joined.Link.Name), joined.Link.Name
+	home, runner := s.locateJoined(ctx, opts.GetJoin())
+	namesAnother := w.runner != "" && w.runner != home
+	if runner != "" && !namesAnother {
+		if caller := auth.Caller(ctx); !caller.Allows(runner) { // the token reaches the execution through its home
+			return nil, caller.OutOfScope(runner, "options.join")
 		}
+		w.runner, w.joins = home, runner
 	}
 	return s.Launcher.start(ctx, w, req)
+}
+
+// locateJoined returns the home of the workspace that has one of the caller's executions, and the runner of that execution.
+// Both are "" for any other id, which the command's runner then refuses.
+func (s *ExecutionService) locateJoined(ctx context.Context, id string) (home, runner string) {
+	if id == "" {
+		return "", ""
+	}
+	joined, err := s.Executions.RouteOwnExecution(ctx, id)
+	if err != nil || s.Store.Read().WorkspaceOf(joined.Workspace.GetAgent(), joined.Link.Name) == nil {
+		return "", ""
+	}
+	return homeName(s.Store.Read(), joined.Workspace.GetAgent(), joined.Link.Name), joined.Link.Name
 }
 
 // CancelExecution implements ExecutionServiceHandler.

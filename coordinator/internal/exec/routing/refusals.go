@@ -11,6 +11,7 @@ import (
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // refuseHeld returns the error that a command would get if it went straight to its runner.
@@ -29,6 +30,9 @@ func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, pat
 		return nil
 	}
 	if path.Checkable {
+		if path.CheckWith != nil { // a runner applies terms in its own name without comparing them
+			to.terms = &skerryv1.HomeTerms{Runner: to.Link.Name, Settings: path.CheckWith}
+		}
 		refusal := x.check(ctx, l, to)
 		if refusal == nil || !path.MayReturn || FollowsWorkspace(refusal) {
 			return refusal

@@ -22,8 +22,8 @@ const JoinReason = "it joins an execution there"
 type Visits interface {
 	// Waits reports whether a workspace has commands in the leader's queue that a new one may have to follow.
 	Waits(ctx context.Context, ws *raftlogv1.Workspace) bool
-	// Admit decides the path of the caller's command. It completes need.
-	Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerryv1.Held) (Admission, error)
+	// Admit decides the path of the caller's command. It completes need. join is the execution that the command joins, or "".
+	Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerryv1.Held, join string) (Admission, error)
 	// Hold is Pools.Submit. With a refusal, it only finds what the request's key has started.
 	Hold(ctx context.Context, ws *raftlogv1.Workspace, req *skerryv1.HoldExecutionRequest, refusal error, until time.Time) (id string, err error)
 	// AwaitTurn waits a limited time until no ordered command of a workspace is in the leader's queue.
@@ -39,6 +39,8 @@ type Admission struct {
 	Held bool
 	// Checkable says that this runner could run it, and so can tell whether it is valid.
 	Checkable bool
+	// CheckWith, if set, replaces that runner's settings in the check.
+	CheckWith *skerryv1.CommandSettings
 	// MayReturn says that its workspace is away, and that the home could run it.
 	MayReturn bool
 	// Unused, if set, frees the chips that were promised to a command which no longer needs them.
@@ -56,7 +58,7 @@ func (x runnerExecutor) admit(ctx context.Context, l launch, to Target) (*skerry
 	if err := x.addPlacement(ctx, l, ws, need); err != nil {
 		return nil, Admission{}, err
 	}
-	path, err := x.router.Visits.Admit(ctx, ws, need)
+	path, err := x.router.Visits.Admit(ctx, ws, need, l.options().GetJoin())
 	return need, path, err
 }
 

@@ -22,6 +22,9 @@ func (f *finder) workOf(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 	if h.GetSettings() != nil && !visit.OnlyOwner(h.GetSettings()) {
 		work.Terms = work.Command.Terms(home, h.GetSettings(), work.Home.Scheduling.GetSettings().GetContent())
 	}
+	if work.Terms != nil && joinsVisitor(h, home) {
+		work.Terms.Settings = f.withinMaxTimeout(h.GetSettings(), h.GetRunner())
+	}
 	return work
 }
 
@@ -59,19 +62,19 @@ func (f *finder) addSettings(caller auth.Identity, ws *raftlogv1.Workspace, h *s
 	}
 }
 
-// joinsElsewhere reports whether a command must run beside an execution that is on a visit.
-func joinsElsewhere(h *skerryv1.Held, work *fit.Work) bool {
-	return h.GetRunner() != "" && h.GetRunner() != work.Home.Name
+// needsOtherRunner reports whether a command that is no join is bound to a runner besides its home, as by a shared environment.
+func needsOtherRunner(h *skerryv1.Held, work *fit.Work) bool {
+	return h.GetRunner() != "" && h.GetRunner() != work.Home.Name && !joinsVisitor(h, work.Home.Name)
 }
 
 // likeness returns the checks that compare another runner with a command's home.
 func likeness(h *skerryv1.Held, work *fit.Work) fit.List {
 	switch {
-	case joinsElsewhere(h, work):
+	case needsOtherRunner(h, work):
 		return fit.InsteadOfHome
 	case work.Terms != nil: // it keeps them even if the home has since lost a chip or a policy
 		return fit.LikeHome
-	case h.GetSettings() == nil && homeMayRun(work):
+	case h.GetSettings() == nil && homeMayRun(work) && !joinsVisitor(h, work.Home.Name):
 		return fit.LikeOldHome
 	}
 	return fit.InsteadOfHome
@@ -84,7 +87,7 @@ func (f *finder) terms(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv
 	}
 	work := f.workOf(caller, ws, h)
 	travel := work.Terms != nil
-	if travel && joinsElsewhere(h, work) {
+	if travel && needsOtherRunner(h, work) {
 		travel = fit.LikeHome.Fits(f.describe(ws, ws.GetRunner()), work)
 	}
 	terms := &skerryv1.HomeTerms{}

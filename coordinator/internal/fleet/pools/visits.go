@@ -76,7 +76,7 @@ func (q *queue) firstOrdered(view state.Reader, workspace string) (first string)
 }
 
 // Admit implements routing.Visits.
-func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerryv1.Held) (routing.Admission, error) {
+func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerryv1.Held, join string) (routing.Admission, error) {
 	home, away := state.HomeOf(ws), ws.GetVisitHome() != ""
 	need.Agent = ws.GetAgent()
 	holds := v.queue.holds(home)
@@ -89,10 +89,13 @@ func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerr
 	v.addWorkload(home, need)
 	v.awaitScan(ctx, home, need)
 	v.finder.addSettings(auth.Caller(ctx), ws, need)
+	if joinsVisitor(need, home) {
+		return v.admitJoin(ctx, ws, need, join)
+	}
 	c := v.finder.survey(auth.Caller(ctx), ws, need, nil, nil)
 	mayReturn := away && c.home
 	if c.none() {
-		return routing.Admission{Held: away, Checkable: true, MayReturn: mayReturn}, cmp.Or(v.finder.joinRefusal(auth.Caller(ctx), ws, need), c.refusal(home))
+		return routing.Admission{Held: away, Checkable: true, MayReturn: mayReturn}, c.refusal(home)
 	}
 	runsAtHome := c.home && !away
 	held := routing.Admission{Held: true, Checkable: runsAtHome || slices.Contains(c.visits, ws.GetRunner()), MayReturn: mayReturn}
