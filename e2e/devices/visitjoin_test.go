@@ -2,6 +2,7 @@ package devices
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -55,4 +56,35 @@ func TestAJoinHasTheVisitedRunnersSettingsIfItsExecutionHas(t *testing.T) {
 	job = ann.Start(t, "sleep 600", &skerryv1.RunOptions{Npu: 1, Background: true, Volumes: both, RunnerSelector: []string{"big=yes"}})
 	s.awaitState(ann, job.Id, skerryv1.StateRunning)
 	s.wantRun(ann, ann.Start(t, "ls /data", &skerryv1.RunOptions{Join: job.Id, Volumes: both}), "r2", "data\nlab\n")
+}
+
+func TestAVisitGivesACommandWithoutChipsNothingThatItsHomeLacks(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "", chips(1, "")+"resources: {memory: 1GiB}\n",
+		chips(1, "")+"resources: {memory: 2GiB}\nnetwork: {policies: {web: {allow: [a.example], public: true}}}\n")
+	ann := s.agentOn("ann", "r1")
+	refusals := func() (texts []string) {
+		t.Helper()
+		for _, o := range []*skerryv1.RunOptions{{Network: "web"}, {Memory: "1500MiB"}} {
+			o.Concurrent = new(true)
+			e, err := ann.TryShell(t, "true", o)
+			if err == nil {
+				t.Fatalf("%v was accepted: %v", o, e)
+			}
+			texts = append(texts, err.Error())
+		}
+		return texts
+	}
+	atHome := refusals()
+	s.hold("r1", 1)
+	job := s.stay(ann)
+	if away := refusals(); !slices.Equal(away, atHome) {
+		t.Errorf("at home: %q\non a visit: %q", atHome, away)
+	}
+	s.wantRefusal(ann, &skerryv1.RunOptions{Join: job.Id, Memory: "1500MiB"}, `runner "r1", which cannot run the command`)
+	s.Cancel(ann.Client, job.Id)
+
+	job = ann.Start(t, "sleep 600", &skerryv1.RunOptions{Npu: 1, Network: "web", Background: true})
+	s.awaitState(ann, job.Id, skerryv1.StateRunning)
+	s.wantRun(ann, ann.Start(t, "cat mine", &skerryv1.RunOptions{Join: job.Id, Network: "web"}), "r2", "ann\n")
 }

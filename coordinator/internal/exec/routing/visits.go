@@ -41,7 +41,7 @@ type Admission struct {
 	Checkable bool
 	// CheckWith, if set, replaces that runner's settings in the check.
 	CheckWith *skerryv1.CommandSettings
-	// MayReturn says that its workspace is away, and that the home could run it.
+	// MayReturn says that its workspace is away, and that the home could run it or must refuse it.
 	MayReturn bool
 	// Unused, if set, frees the chips that were promised to a command which no longer needs them.
 	Unused func()

@@ -81,6 +81,9 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 	if c.home && c.bound != "" && h.GetNodes() < 2 && ws.GetVisitHome() == "" {
 		return c
 	}
+	if onlyHomeAnswers(h, work) {
+		return c
+	}
 	likeHome, refuses, hasFreeChips := likeness(h, work), f.workspaces.Hosts(ws), map[string]bool{}
 	runners := f.placer.RunnersToVisit(view, ws.GetAgent())
 	// alike could run the command.

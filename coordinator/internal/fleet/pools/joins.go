@@ -35,6 +35,10 @@ func (v *Visits) admitJoin(ctx context.Context, ws *raftlogv1.Workspace, need *s
 	path := routing.Admission{Held: true, Checkable: c.none() || slices.Contains(c.visits, ws.GetRunner())}
 	work := v.finder.workOf(caller, ws, need)
 	path.CheckWith = work.Terms.GetSettings()
+	if work.Terms != nil && !causesVisit(need) && !homeMayRun(work) {
+		return path, problem.Invalid("options.join", "ask only for what that runner has",
+			"the joined execution has the settings of runner %q, which cannot run the command: %s", home, c.lacks.Message)
+	}
 	if c.none() {
 		return path, cmp.Or(v.finder.joinRefusal(ws, need, work), c.refusal(home))
 	}

@@ -50,6 +50,17 @@ func homeMayRun(work *fit.Work) bool {
 	return unknown || fit.Command.Fits(work.Home, work)
 }
 
+// causesVisit reports whether a command asks for something for which its workspace may leave the home.
+func causesVisit(h *skerryv1.Held) bool {
+	return h.GetNpus() > 0 || h.GetWorkloadId() != "" || len(h.GetSelector()) > 0 || len(h.GetVolumes()) > 0
+}
+
+// onlyHomeAnswers reports whether a command that its home cannot run may use no other runner, even one that its workspace is visiting.
+func onlyHomeAnswers(h *skerryv1.Held, work *fit.Work) bool {
+	boundElsewhere := h.GetRunner() != "" && h.GetRunner() != work.Home.Name
+	return !causesVisit(h) && !boundElsewhere && work.Terms == nil && !homeMayRun(work)
+}
+
 // addSettings gives a new command the settings that its home has reported, unless the home can never run it.
 // The home replaces them when it accepts the command.
 func (f *finder) addSettings(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held) {

@@ -92,6 +92,10 @@ func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerr
 	if joinsVisitor(need, home) {
 		return v.admitJoin(ctx, ws, need, join)
 	}
+	if work := v.finder.workOf(auth.Caller(ctx), ws, need); away && onlyHomeAnswers(need, work) {
+		// The home's check of the options finds what it lacks besides resources.
+		return routing.Admission{Held: true, MayReturn: true}, work.Needs.Check("options.", work.Home.Runner)
+	}
 	c := v.finder.survey(auth.Caller(ctx), ws, need, nil, nil)
 	mayReturn := away && c.home
 	if c.none() {
