@@ -65,3 +65,26 @@ func TestAWorkspaceStaysUsableWhileAnOverdueCommandWaitsForChips(t *testing.T) {
 	s.wantRun(ann, large, "r2", "")
 	s.awaitState(ann, task.Id, skerryv1.StateCompleted)
 }
+
+func TestCommandsWithoutChipsDoNotKeepAnOverdueOneAtAFullHome(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "", chips(2, ""), chips(2, ""))
+	ann := s.agentOn("ann", "r1")
+	s.hold("r1", 2)
+	first := ann.Start(t, "sleep 600", besideOnChips(0))
+	s.awaitState(ann, first.Id, skerryv1.StateRunning)
+	large := ann.Start(t, "true", besideOnChips(2))
+
+	var later *skerryv1.Execution
+	s.Eventually("a later command waits for the large one", func() bool {
+		later = ann.Start(t, "true", besideOnChips(0))
+		s.Eventually("the later command has ended or waits", func() bool {
+			later = ann.Get(t, later.Id)
+			return skerryv1.Terminal(later.State) || strings.Contains(later.WaitingFor, large.Id)
+		})
+		return !skerryv1.Terminal(later.State)
+	})
+	s.Cancel(ann.Client, first.Id)
+	s.wantRun(ann, large, "r2", "")
+	s.awaitState(ann, later.Id, skerryv1.StateCompleted)
+}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/internal/fleet/fit"
 	"skerry.internal/coordinator/internal/fleet/schedule"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/telemetry/waitreason"
@@ -35,15 +36,35 @@ func (v *visitor) precedenceOf(l *visitLine, e *entry, r *schedule.Request) *pre
 		return nil
 	}
 	p := &precedence{request: r, runsHere: slices.Contains(eligible, here)}
+	freeElsewhere := func() bool { return v.countFree(others, e) > 0 && v.countFree(c.peers, e) >= e.GetNodes() }
 	switch d := v.chips.Decision(e.GetId()); {
 	case r.Chips == 0:
 	case d.Runners != nil:
 		p.chipsWait = d.Runners[0] != here
-	case !p.runsHere && d.Reserved == nil && d.Obstacle == schedule.NoObstacle:
+	case p.runsHere:
+		// The decision is about this runner alone while the workspace is in use.
+		blockedByOthers := d.Obstacle != schedule.NoObstacle || v.lacksChips(here, e)
+		p.chipsWait = blockedByOthers && freeElsewhere()
+	case d.Reserved == nil && d.Obstacle == schedule.NoObstacle:
 		// It gets no grant while the workspace is in use.
-		p.chipsWait = v.countFree(others, e) > 0 && v.countFree(c.peers, e) >= e.GetNodes()
+		p.chipsWait = freeElsewhere()
 	}
 	return p
+}
+
+// lacksChips reports whether a runner would still have too few free chips for an entry after the end of its agent's own leases.
+func (v *visitor) lacksChips(runner string, e *entry) bool {
+	report := v.finder.hostOf(fit.Runner{Name: runner}).Scheduling
+	var usable, held uint32
+	for _, group := range report.GetChips() {
+		usable += group.GetUsable()
+	}
+	for _, claim := range report.GetClaims() {
+		if claim.GetAgent() != e.GetAgent() && !claim.GetWaiting() {
+			held += claim.GetCount()
+		}
+	}
+	return usable < held+e.GetNpus()
 }
 
 // countFree counts the runners that report an entry's chips as free.
