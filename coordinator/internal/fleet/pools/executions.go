@@ -114,10 +114,17 @@ func (r *Executions) Describe(x *skerryv1.Execution) bool {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
 	e := r.queue.entries[x.GetId()]
-	if e != nil && !skerryv1.Terminal(x.GetState()) {
+	if e == nil {
+		return false
+	}
+	// An admin's outline has no epoch, so only its runner shows that it is not the home's placeholder.
+	if x.GetRunner() == e.pilot && e.pilot != e.storage && e.phase > changing {
+		return false
+	}
+	if x.GetState() == skerryv1.StateQueued {
 		r.describe(e, x)
 	}
-	return e != nil && e.phase > changing
+	return e.phase > changing
 }
 
 // describe needs mu.
