@@ -90,3 +90,27 @@ func TestATokenForTheHomeReachesItsVisitingWorkspaceButStartsNothingThere(t *tes
 	s.Cancel(limited.Client, job.Id)
 	s.wantRun(limited, waiting, "r1", "ann\n")
 }
+
+//skerry:test slow
+func TestTheLeasesOfAVisitBelongToTheHome(t *testing.T) {
+	s := newSite(t, "", chips(0, ""), chips(2, ""))
+	ann := s.agentOn("ann", "r1")
+	job := s.stay(ann)
+	forHome, forVisited := s.tokenFor("ann", "r1"), s.tokenFor("ann", "r2")
+	devices := func(token string) []*skerryv1.Device {
+		t.Helper()
+		return devtest.Succeed(t, rpc.NewNPUServiceClient(s.Connection(token)).ListDevices, &skerryv1.ListDevicesRequest{}).Devices
+	}
+	if got := devices(forHome); len(got) != 1 || got[0].GetLease().GetExecutionId() != job.Id {
+		t.Errorf("the token for the home sees %v", got)
+	}
+	if got := devices(forVisited); len(got) != 2 || got[0].Lease != nil || got[1].Lease != nil {
+		t.Errorf("the token for the visited runner sees %v", got)
+	}
+
+	stranger := &devtest.Mover{Client: s.Client(forVisited)}
+	devtest.Refuse(t, stranger.Executions.RunShell, &skerryv1.RunShellRequest{Command: "true"}, problem.WorkspaceBusy, "which it is visiting")
+	s.Cancel(ann.Client, job.Id)
+	s.awaitHome(ann)
+	s.wantRun(stranger, stranger.Start(t, "ls", &skerryv1.RunOptions{}), "r2", "")
+}

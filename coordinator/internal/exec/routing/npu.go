@@ -3,6 +3,7 @@ package routing
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -71,10 +72,17 @@ func onDevices[Req, Res any](ctx context.Context, c *Router, runner string, msg 
 
 // ListDevices implements NPUServiceHandler. During a visit, the caller's leases are on the visited runner.
 func (s *NPUService) ListDevices(ctx context.Context, req *connect.Request[skerryv1.ListDevicesRequest]) (*connect.Response[skerryv1.ListDevicesResponse], error) {
-	runner := cmp.Or(req.Msg.GetRunner(), visitedRunner(s.Store.Read(), auth.Caller(ctx)))
-	res, err := onDevices(ctx, s.Router, runner, req.Msg, rpc.NPUServiceClient.ListDevices)
-	if err != nil || res.Msg.GetRunner() != "" {
-		return res, err
+	visited := visitedRunner(s.Store.Read(), auth.Caller(ctx))
+	if req.Msg.GetRunner() == "" && visited != "" && !auth.Caller(ctx).Allows(visited) {
+		return s.leasedOnVisit(ctx, visited, req.Msg)
+	}
+	res, err := onDevices(ctx, s.Router, cmp.Or(req.Msg.GetRunner(), visited), req.Msg, rpc.NPUServiceClient.ListDevices)
+	if err != nil {
+		return nil, err
+	}
+	if res.Msg.GetRunner() != "" {
+		hideLeases(ctx, s.Store.Read(), res.Msg)
+		return res, nil
 	}
 	for _, r := range s.Store.Read().Runners() {
 		if auth.Caller(ctx).Allows(r.GetName()) && s.Links.Get(r.GetName()) == nil {
@@ -82,6 +90,21 @@ func (s *NPUService) ListDevices(ctx context.Context, req *connect.Request[skerr
 		}
 	}
 	return res, nil
+}
+
+// leasedOnVisit lists only the workspace's own chips of a visited runner that the caller's token does not allow.
+func (s *NPUService) leasedOnVisit(ctx context.Context, runner string, req *skerryv1.ListDevicesRequest) (*connect.Response[skerryv1.ListDevicesResponse], error) {
+	to, err := s.Router.reachRunner(ctx, runner)
+	if err != nil {
+		return nil, err
+	}
+	res, err := Forward(ctx, to, req, to.Link.NPU.ListDevices, Reads)
+	if err != nil {
+		return nil, err
+	}
+	hideLeases(ctx, s.Store.Read(), res.Msg)
+	leased := slices.DeleteFunc(res.Msg.GetDevices(), func(d *skerryv1.Device) bool { return d.GetLease() == nil })
+	return connect.NewResponse(&skerryv1.ListDevicesResponse{Runner: runner, Devices: leased}), nil
 }
 
 // ListWorkloads implements NPUServiceHandler.

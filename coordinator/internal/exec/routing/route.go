@@ -176,6 +176,8 @@ func (c *Router) routeRunner(ctx context.Context, w Request) (Target, error) {
 		if view.Runner(name) == nil {
 			return Target{}, UnknownRunner(view, id, name, w.field)
 		}
+	} else if err := c.recallForPlacement(ctx, w); err != nil {
+		return Target{}, err
 	}
 	return c.assign(ctx, id, w)
 }

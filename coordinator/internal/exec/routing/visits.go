@@ -201,7 +201,7 @@ func homeName(view state.Reader, agent, runner string) string {
 // visitedRunner returns the runner that the caller's usual workspace is visiting, or "".
 func visitedRunner(view state.Reader, id auth.Identity) string {
 	ws := view.WorkspaceNamed(id.Subject, usualRunner(view, id))
-	if ws.GetVisitHome() == "" || !id.Allows(ws.GetRunner()) {
+	if ws.GetVisitHome() == "" {
 		return ""
 	}
 	return ws.GetRunner()

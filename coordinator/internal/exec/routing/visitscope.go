@@ -48,6 +48,33 @@ func outOfScope(ctx context.Context, view state.Reader, runner string, e *skerry
 	return len(caller.Runners) > 0 && !caller.Allows(record{runner, e.GetId(), e.GetAgent(), e.GetWorkspace()}.scope(view))
 }
 
+// hideLeases removes the leases of the executions that the caller's token hides.
+func hideLeases(ctx context.Context, view state.Reader, list *skerryv1.ListDevicesResponse) {
+	for _, d := range list.GetDevices() {
+		lease := d.GetLease()
+		workspace := view.WorkspaceOf(lease.GetAgent(), list.GetRunner()).GetId()
+		holder := &skerryv1.Execution{Id: lease.GetExecutionId(), Agent: lease.GetAgent(), Workspace: workspace}
+		if outOfScope(ctx, view, list.GetRunner(), holder) {
+			d.Lease = nil
+		}
+	}
+}
+
+// recallForPlacement ends the visit that keeps a token without the workspace's home from getting a workspace of its own.
+func (c *Router) recallForPlacement(ctx context.Context, w Request) error {
+	id, view := auth.Caller(ctx), c.Store.Read()
+	for _, ws := range view.WorkspacesOfAgent(id.Subject) {
+		if ws.GetVisitHome() == "" || !id.Allows(ws.GetRunner()) {
+			continue
+		}
+		if runner, _ := c.Placer.placeAgent(view, id, w); runner != "" {
+			return nil
+		}
+		return c.Visits.Recall(ctx, ws, false)
+	}
+	return nil
+}
+
 // mayList reports whether a runner can have executions of ws that the caller's token allows.
 func mayList(id auth.Identity, ws *raftlogv1.Workspace) bool {
 	return id.Allows(ws.GetRunner()) || id.Allows(state.HomeOf(ws))
