@@ -45,7 +45,7 @@ var keyClasses = classify(map[keyClass][]string{
 		"environments.timeout", "environments.per_agent", "environments.keep_revisions",
 		"environments.limits.cpus", "environments.limits.memory", "environments.limits.bytes", "environments.limits.entries",
 		"npu.ascend.driver", "npu.ascend.toolkit", "npu.ascend.mounts", "npu.ascend.set_env", "npu.ascend.renumber_nodes",
-		"npu.nvidia.libraries", "npu.nvidia.mounts", "npu.cdi.ignore_hooks", "npu.workloads", "npu.assets", "npu.assets_shared_id",
+		"npu.nvidia.libraries", "npu.nvidia.mounts", "npu.cdi.ignore_hooks", "npu.workloads", "npu.assets", "npu.shared_id",
 	},
 	atLeast: {"store.disk_limit", "network.max_connections"},
 	admits: {

@@ -11,6 +11,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/api/visit"
+	"skerry.internal/npu/manifest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox"
 )
@@ -91,13 +93,13 @@ func TestTheReportFollowsTheClassOfEachKey(t *testing.T) {
 	if os.Geteuid() != 0 {
 		resolved = append(resolved, "agent_uids.")
 	}
-	c := DefaultConfig()
+	c, workloads := DefaultConfig(), []*manifest.Workload{{ID: "w", Assets: []manifest.Asset{{Host: "/unpinned"}}}}
 	report := func(key string) *skerryv1.SettingsReport {
 		reported := c
 		if key == "volumes.NAME.writable" { // only a shared volume is compared
 			reported.Volumes = map[string]Volume{"NAME": {SharedID: "shared", Writable: c.Volumes["NAME"].Writable}}
 		}
-		return reported.settingsReport(hostFacts{backend: sandbox.Containerd})
+		return reported.settingsReport(hostFacts{backend: sandbox.Containerd, workloads: workloads})
 	}
 	eachSetting("", reflect.ValueOf(&c).Elem(), func() {}, func(key string, value reflect.Value, store func()) {
 		for _, prefix := range resolved {
@@ -142,5 +144,42 @@ func TestAPolicyIsComparedByContent(t *testing.T) {
 	}
 	if digest("r1", "") == digest("r2", "") {
 		t.Error("two secrets that cannot be read count as equal")
+	}
+}
+
+func TestWhatEachHostHasItsOwnOfPreventsAVisit(t *testing.T) {
+	const bridge, server = "172.17.0.1", "10.0.0.1"
+	report := func(runner, address, sharedID string, p NetworkPolicy, w manifest.Workload) *skerryv1.SettingsReport {
+		c := DefaultConfig()
+		c.Name = runner
+		c.NPU.SharedID = sharedID
+		p.SharedID = sharedID
+		c.Network.Policies = map[string]NetworkPolicy{"p": p}
+		w.ID = "w"
+		return c.settingsReport(hostFacts{workloads: []*manifest.Workload{&w}, addresses: []netip.Addr{netip.MustParseAddr(bridge), netip.MustParseAddr(address)}})
+	}
+	command, job := visit.Command{Network: "p"}, visit.Command{Workload: "w"}
+	for name, c := range map[string]struct {
+		command  visit.Command
+		policy   NetworkPolicy
+		workload manifest.Workload
+		want     string
+	}{
+		"a name":                  {command, NetworkPolicy{Allow: []string{"a.example"}}, manifest.Workload{}, ""},
+		"only the home's address": {command, NetworkPolicy{Allow: []string{server + ":80"}}, manifest.Workload{}, ""},
+		"an address of both":      {command, NetworkPolicy{Allow: []string{server + ":80", bridge + ":80"}}, manifest.Workload{}, "network.policies.p.shared_id"},
+		"a policy that is unused": {job, NetworkPolicy{Host: true}, manifest.Workload{}, ""},
+		"a job's loopback":        {job, NetworkPolicy{}, manifest.Workload{Network: manifest.Network{Allow: []string{"127.0.0.1:80"}}}, "npu.shared_id"},
+		"a job's host policy":     {job, NetworkPolicy{Host: true}, manifest.Workload{Nodes: manifest.Nodes{Network: "p"}}, "npu.shared_id"},
+		"a gang's host policy":    {visit.Command{Network: "p", Gang: true}, NetworkPolicy{Host: true}, manifest.Workload{}, ""},
+		"an asset that is pinned": {job, NetworkPolicy{}, manifest.Workload{Assets: []manifest.Asset{{Host: "/a", SHA256: "00"}}}, ""},
+	} {
+		for sharedID, want := range map[string]string{"": c.want, "same": ""} {
+			home, there := report("r1", server, sharedID, c.policy, c.workload), report("r2", "10.0.0.2", sharedID, c.policy, c.workload)
+			got := c.command.Obstacle(c.command.Terms("r1", home.Command, home.Content), there)
+			if (got == "") != (want == "") || !strings.Contains(got, want) {
+				t.Errorf("%s, shared_id %q: got %q, want %q", name, sharedID, got, want)
+			}
+		}
 	}
 }

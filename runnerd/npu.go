@@ -40,9 +40,9 @@ type NPU struct {
 	Workloads string `yaml:"workloads"`
 	// Host paths of the assets that manifests use, by name.
 	Assets map[string]string `yaml:"assets"`
-	// Any text that names the assets' storage or version. Runners with the same text declare that their assets of one path are equal, so jobs
-	// may visit them. Empty keeps a job on its workspace's runner, unless its manifest pins every asset.
-	AssetsSharedID string `yaml:"assets_shared_id"`
+	// Any text that names what workloads use of the host: assets that are not pinned, and servers on it. Runners with the same text declare that
+	// theirs are interchangeable, so such jobs may visit them. Empty keeps those jobs at home, unless they use several nodes.
+	SharedID string `yaml:"shared_id"`
 	// Fair-share weights by agent name. Other agents have weight 1.
 	Weights map[string]float64 `yaml:"weights"`
 	// Maximum number of devices that an agent and its children hold concurrently. 0 means unlimited.

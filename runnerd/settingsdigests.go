@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"net/netip"
 	"os"
 	"reflect"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"skerry.internal/internal/api/visit"
 	"skerry.internal/npu/manifest"
 	"skerry.internal/sandbox"
-	"skerry.internal/sandbox/egress"
 )
 
 // contentDigests returns the digests of the keys that must be equal, without those that have their defaults.
@@ -30,9 +28,6 @@ func (c Config) contentDigests(host hostFacts) map[string]string {
 	}
 	for name, policy := range c.Network.Policies {
 		digests[visit.PolicyPrefix+name] = c.policyDigest(policy)
-		if policy.reachesOwnHost() {
-			digests[visit.OwnServersPrefix+name] = c.placeDigest(policy.SharedID)
-		}
 	}
 	// The commands of a daemon that is not root have its user and groups.
 	groups, _ := os.Getgroups() // it cannot fail on Linux
@@ -50,35 +45,13 @@ func (c Config) contentDigests(host hostFacts) map[string]string {
 	}
 	for _, w := range host.workloads {
 		digests[visit.WorkloadPrefix+w.ID] = c.workloadDigest(*w)
-		if slices.ContainsFunc(w.Assets, isUnpinned) {
-			digests[visit.OwnAssetsPrefix+w.ID] = c.placeDigest(c.NPU.AssetsSharedID)
-		}
 	}
+	c.addOwnParts(digests, host)
 	for setting, value := range host.inherited {
 		digests[visit.InheritedPrefix+setting] = value
 	}
 	return digests
 }
-
-// placeDigest stands for something of the host that Skerry cannot compare. No other runner has it, unless an admin has declared it shared.
-func (c Config) placeDigest(sharedID string) string {
-	if sharedID == "" {
-		return digestOf([]string{"only on", c.Name})
-	}
-	return digestOf(sharedID)
-}
-
-// reachesOwnHost reports whether the policy allows an address that is another server on each runner.
-func (p NetworkPolicy) reachesOwnHost() bool {
-	return p.Host || slices.ContainsFunc(p.Allow, func(text string) bool {
-		rule, _ := egress.ParseAllowRule(text) // the configuration is valid
-		target, err := netip.ParseAddrPort(rule.String())
-		address := target.Addr().Unmap()
-		return err == nil && (address.IsLoopback() || address.IsUnspecified() || address.IsLinkLocalUnicast())
-	})
-}
-
-func isUnpinned(a manifest.Asset) bool { return a.Host != "" && a.SHA256 == "" }
 
 // effective replaces each value that a daemon only chooses from, or resolves, with its result.
 func (c Config) effective(host hostFacts) Config {
@@ -92,7 +65,7 @@ func (c Config) effective(host hostFacts) Config {
 	c.AgentUIDs = UIDs{}
 	c.NPU.Workloads = ""
 	c.NPU.Assets = nil
-	c.NPU.AssetsSharedID = ""
+	c.NPU.SharedID = ""
 	return c
 }
 

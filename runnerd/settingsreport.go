@@ -2,7 +2,9 @@ package runnerd
 
 import (
 	"cmp"
+	"net/netip"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,6 +27,8 @@ type hostFacts struct {
 	accounts        launch.Accounts
 	// workloads are those that are available.
 	workloads []*manifest.Workload
+	// addresses are the host's own. They are left out if no rule could name them.
+	addresses []netip.Addr
 	// memory is the total of all sandboxes.
 	memory int64
 	// inherited is the result of inheritedState.
@@ -61,8 +65,13 @@ func (d *Daemon) hostFacts() hostFacts {
 	if d.device.Workloads != nil {
 		facts.workloads = d.device.Workloads.Catalogue().Workloads()
 	}
+	if len(d.settings.Load().Network.Policies) > 0 || slices.ContainsFunc(facts.workloads, hasNetwork) {
+		facts.addresses = hostAddresses()
+	}
 	return facts
 }
+
+func hasNetwork(w *manifest.Workload) bool { return len(w.Network.Allow) > 0 }
 
 func (c Config) settingsReport(host hostFacts) *skerryv1.SettingsReport {
 	l := c.Limits

@@ -46,6 +46,7 @@ func (t *timing) followNamedTargets() (rest []*step) {
 	outdatedAtSource := t.project.targets.NewerPrerequisites(atSource, t.sourceTimes())
 	mayBeOutdated := t.mayBeOutdated(atSource)
 	var missed []*step
+	hasOutdated := false
 	for file, s := range current {
 		isEqual := s.from != nil && s.from.version().same(s.to.version())
 		isOutdated := !outdatedByCopy[file].IsZero() && !outdatedAtSource[file].IsZero()
@@ -54,6 +55,7 @@ func (t *timing) followNamedTargets() (rest []*step) {
 		case s.to.isDir() && t.source.top.at(s.path).isDir() && !mayNeedFiles: // make would not rebuild it after rsync either
 		case isEqual && isOutdated:
 			s.time = s.from.modified
+			hasOutdated = true
 		case len(changes) == 0 && t.listsAsSkipped(s.path):
 		case !isEqual, mayBeOutdated[file], t.survey().hasSourceAfter(s.from.modified):
 			missed = append(missed, t.forWarning(s))
@@ -61,12 +63,19 @@ func (t *timing) followNamedTargets() (rest []*step) {
 			rest = append(rest, s)
 		}
 	}
+	if hasOutdated {
+		t.warn("some outputs get the source's older time, so make may rebuild these kept files; save any hand edit first", t.keptTargets())
+	}
 	cause := "if their recipes have failed"
 	if len(changes) > 0 {
 		cause += ", or read " + firstNames(changes) + " without a rule that says so"
 	}
 	t.warn(cause+", run make -B at the destination for these outputs", missed)
 	return rest
+}
+
+func (t *timing) keptTargets() []*step {
+	return slices.DeleteFunc(t.keptOutputs(), func(s *step) bool { return !t.project.names(s.path) })
 }
 
 // forWarning returns a step that warn names even if it is a directory.

@@ -37,8 +37,8 @@ func (t *timing) takeSourceTimes(entries []*step) {
 				kept = append(kept, t.forWarning(s))
 				continue
 			}
-			if wasUsed := anyBetween(all, s.time, time.Now()); wasUsed && rules.IsSource(file) {
-				continue // a sync back must still bring this touch
+			if rules.IsSource(file) && t.keepsTouch(s) {
+				continue
 			}
 			if outdates(own) {
 				hidden = append(hidden, s)
@@ -46,8 +46,22 @@ func (t *timing) takeSourceTimes(entries []*step) {
 		}
 		s.time = s.from.modified
 	}
-	t.warn("only make can compute some targets; if one of these is such a target and its recipe has failed or changed, run make -B at the destination", kept)
+	t.warn("these entries stay newer at the destination; if one is a target whose recipe has failed or changed, run make -B there", kept)
 	t.warn("these equal files get the source's older time; if the destination's outputs were built from their earlier content, run make -B there", hidden)
+}
+
+// keepsTouch reports whether a source stays newer, so that a sync back can bring its touch. The destination must have built
+// a known target since, and the sync must bring nothing that could correct a recipe.
+func (t *timing) keepsTouch(s *step) bool {
+	if len(t.copies)+len(t.deletions) > 0 {
+		return false
+	}
+	for _, built := range t.survey().outputs {
+		if built.After(s.time) {
+			return true
+		}
+	}
+	return false
 }
 
 // staysNewerAtDest excludes the files that a sync has renewed, and the entries that its report lists anyway.

@@ -18,9 +18,6 @@ const (
 	VolumePrefix   = "volumes."
 	ProjectPrefix  = "projects."
 	WorkloadPrefix = "npu.workloads."
-	// OwnServersPrefix precedes a policy that reaches the runner's own host, and OwnAssetsPrefix a workload with an asset that is not pinned.
-	OwnServersPrefix = "own_servers."
-	OwnAssetsPrefix  = "own_assets."
 )
 
 // OwnersKey stands for the host users that a runner gives to agents without a project's user.
@@ -63,7 +60,7 @@ func (c Command) Obstacle(home *skerryv1.HomeTerms, there *skerryv1.SettingsRepo
 	if there == nil {
 		return "it is too old to apply the settings of " + home.GetRunner() + "; upgrade it"
 	}
-	return cmp.Or(c.unequalKeys(home, there.GetContent()), c.localOwner(home), c.passedMaximum(home.GetSettings(), there.GetMaximums()))
+	return cmp.Or(c.unequalKeys(home, there.GetContent()), c.otherHost(home, there.GetContent()), c.localOwner(home), c.passedMaximum(home.GetSettings(), there.GetMaximums()))
 }
 
 func (c Command) policy(settings *skerryv1.CommandSettings) string {
@@ -76,10 +73,8 @@ func (c Command) policy(settings *skerryv1.CommandSettings) string {
 func (c Command) observes(key string, settings *skerryv1.CommandSettings) bool {
 	network := c.policy(settings)
 	switch {
-	case strings.HasPrefix(key, OwnServersPrefix):
-		return key == OwnServersPrefix+network && !c.Gang
-	case strings.HasPrefix(key, OwnAssetsPrefix):
-		return key == OwnAssetsPrefix+c.Workload && !c.Gang
+	case strings.HasPrefix(key, ownPrefix):
+		return !c.Gang && c.observes(userOf(key), settings)
 	case strings.HasPrefix(key, PolicyPrefix):
 		return key == PolicyPrefix+network
 	case strings.HasPrefix(key, "network."):
@@ -104,40 +99,33 @@ func (c Command) unequalKeys(home *skerryv1.HomeTerms, there map[string]string) 
 	const named = 5
 	var unequal []string
 	for key := range maps.Keys(union(home.GetContent(), there)) {
-		if home.GetContent()[key] != there[key] && c.observes(key, home.GetSettings()) {
+		if home.GetContent()[key] != there[key] && c.observes(key, home.GetSettings()) && !strings.HasPrefix(key, ownPrefix) {
 			unequal = append(unequal, key)
 		}
 	}
 	slices.Sort(unequal)
 	for _, key := range unequal {
 		if name, isVolume := strings.CutPrefix(key, VolumePrefix); isVolume {
-			return OtherVolume(name, home.GetRunner())
+			return volumeObstacle(name, home, there)
 		}
 	}
-	keys := slices.DeleteFunc(slices.Clone(unequal), func(key string) bool { return otherHost(key, home.GetRunner()) != "" })
-	switch {
-	case len(unequal) == 0:
+	if len(unequal) == 0 {
 		return ""
-	case len(keys) == 0:
-		return otherHost(unequal[0], home.GetRunner())
 	}
 	if obstacle := otherInherited(unequal, home.GetRunner(), home.GetContent(), there); obstacle != "" {
 		return obstacle
 	}
-	return fmt.Sprintf("its configuration differs from that of %s; an admin can make these keys equal: %s",
-		home.GetRunner(), strings.Join(keys[:min(len(keys), named)], ", "))
+	keys := strings.Join(unequal[:min(len(unequal), named)], ", ")
+	return fmt.Sprintf("its configuration differs from that of %s; an admin can make these keys equal: %s", home.GetRunner(), keys)
 }
 
-// otherHost is the obstacle of a key that stands for a host's own servers or assets. It returns "" for other keys.
-func otherHost(key, home string) string {
-	if name, found := strings.CutPrefix(key, OwnServersPrefix); found {
-		return fmt.Sprintf("the network policy %s reaches its own host instead of %s; if their servers are interchangeable, "+
-			"an admin can give the runners the same network.policies.%[1]s.shared_id", name, home)
+func volumeObstacle(name string, home *skerryv1.HomeTerms, there map[string]string) string {
+	a, b := volumeIn(home.GetContent(), name), volumeIn(there, name)
+	if a.Storage != b.Storage || a.Writable != b.Writable || a.Daemon == b.Daemon {
+		return OtherVolume(name, home.GetRunner())
 	}
-	if id, found := strings.CutPrefix(key, OwnAssetsPrefix); found {
-		return fmt.Sprintf("its assets of workload %s may not be those of %s; an admin can pin them, or give the runners the same npu.assets_shared_id", id, home)
-	}
-	return ""
+	return fmt.Sprintf("its daemon has another user or other groups than that of %s, which decides the access to volume %s; an admin can start both as the same user",
+		home.GetRunner(), name)
 }
 
 // OtherVolume is the obstacle of a volume that is not known to be the home's.

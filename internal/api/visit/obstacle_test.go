@@ -84,3 +84,13 @@ func TestAVisitorStaysWithinTheRunnersMaximums(t *testing.T) {
 		}
 	}
 }
+
+func TestAnotherUserOfTheDaemonIsNamed(t *testing.T) {
+	content := func(user string) map[string]string {
+		return map[string]string{VolumePrefix + "v": Volume{Storage: "nfs", Daemon: user, Shared: true}.Content()}
+	}
+	c := Command{Volumes: []string{"v"}}
+	if got := c.Obstacle(c.Terms("r1", nil, content("ann")), &skerryv1.SettingsReport{Content: content("bob")}); !strings.Contains(got, "another user") {
+		t.Errorf("got %q", got)
+	}
+}

@@ -57,6 +57,17 @@ func (c Command) OtherDisk(a, b *skerryv1.SettingsReport) string {
 	return ""
 }
 
+// LeavesShared returns the first of the command's volumes that is shared on a, and known to be other storage on b. It returns "" if there is none.
+func (c Command) LeavesShared(a, b *skerryv1.SettingsReport) string {
+	for _, name := range c.Volumes {
+		x, y := volumeIn(a.GetContent(), name), volumeIn(b.GetContent(), name)
+		if x.Shared && y.Storage != "" && x.Storage != y.Storage {
+			return name
+		}
+	}
+	return ""
+}
+
 // HasOtherUID reports whether the command may have another host user on b than on a, on a volume that both share.
 // owner is the one that it has at home.
 func (c Command) HasOtherUID(a, b *skerryv1.SettingsReport, owner *skerryv1.HostOwner) bool {

@@ -45,15 +45,17 @@ func (d *Director) Check(ctx context.Context, head string, need *skerryv1.Held, 
 func (d *Director) survey(view state.Reader, w demand) (usable []string, err error) {
 	var ready []fit.Runner
 	work, possible, lacking := w.work(), 1, map[string]string{}
+	first := d.hostOf(fit.Runner{Name: w.head})
 	for _, r := range d.Placer.RunnersFor(view, w.caller.Subject) {
 		if r.Name == w.head || !together(view, w.head, r.Name) {
 			continue
 		}
 		h := d.hostOf(r)
+		otherVolume := fit.OtherRankVolume(first, h, work)
 		switch why := fit.Rank.Reject(h, work); {
 		case why.Reason == fit.OutOfScope || why.Reason == fit.Storage:
-		case why.Reason != "" || w.refused[r.Name] != "":
-			lacking[r.Name] = cmp.Or(w.refused[r.Name], why.Message)
+		case why.Reason != "" || w.refused[r.Name] != "" || otherVolume != "":
+			lacking[r.Name] = cmp.Or(w.refused[r.Name], why.Message, otherVolume)
 		default:
 			possible++
 			if fit.RankStart.Fits(h, work) {
@@ -75,6 +77,7 @@ func (d *Director) hostOf(r fit.Runner) *fit.Host {
 	h := &fit.Host{Runner: r}
 	if l := d.Links.Get(r.Name); l != nil {
 		h.Gangs = l.Inventory().Gangs
+		h.Scheduling = l.Inventory().Scheduling
 	} else {
 		h.Up = false // it may have disconnected since r was read
 	}

@@ -55,3 +55,12 @@ func otherDisk(reference, h *Host, w *Work) string {
 	}
 	return visit.OtherVolume(name, reference.Name) + "; to use this one anyway, select the runner by a label that " + reference.Name + " lacks"
 }
+
+// OtherRankVolume says why a runner cannot take a rank beside first, which has declared one of the gang's volumes shared, or returns "".
+func OtherRankVolume(first, h *Host, w *Work) string {
+	command := visit.Command{Volumes: w.Needs.Volumes}
+	if name := command.LeavesShared(first.Scheduling.GetSettings(), h.Scheduling.GetSettings()); name != "" {
+		return visit.OtherVolume(name, first.Name)
+	}
+	return ""
+}

@@ -95,7 +95,7 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 		}
 		able := fit.Command.Fits(host, work)
 		service := fit.Visit.Reject(host, work)
-		if able && service.Reason == "" {
+		if able && service.Reason == "" && fit.OtherRankVolume(work.Home, host, work) == "" {
 			c.peers = append(c.peers, r.Name)
 		}
 		reachable := c.bound == "" || r.Name == ws.GetRunner() && h.GetRunner() == "" || r.Name == h.GetRunner()
