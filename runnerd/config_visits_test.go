@@ -93,13 +93,17 @@ func TestTheReportFollowsTheClassOfEachKey(t *testing.T) {
 	if os.Geteuid() != 0 {
 		resolved = append(resolved, "agent_uids.")
 	}
-	c, workloads := DefaultConfig(), []*manifest.Workload{{ID: "w", Assets: []manifest.Asset{{Host: "/unpinned"}}}}
+	c := DefaultConfig()
 	report := func(key string) *skerryv1.SettingsReport {
 		reported := c
 		if key == "volumes.NAME.writable" { // only a shared volume is compared
 			reported.Volumes = map[string]Volume{"NAME": {SharedID: "shared", Writable: c.Volumes["NAME"].Writable}}
 		}
-		return reported.settingsReport(hostFacts{backend: sandbox.Containerd, workloads: workloads})
+		host := hostFacts{backend: sandbox.Containerd}
+		if key == "npu.shared_id" { // it is compared only for such a workload
+			host.workloads = []*manifest.Workload{{ID: "w", Assets: []manifest.Asset{{Host: "/unpinned"}}}}
+		}
+		return reported.settingsReport(host)
 	}
 	eachSetting("", reflect.ValueOf(&c).Elem(), func() {}, func(key string, value reflect.Value, store func()) {
 		for _, prefix := range resolved {
