@@ -38,6 +38,9 @@ var keyClasses = classify(map[keyClass][]string{
 		"sandbox.backends", "sandbox.containerd.runtime", "sandbox.containerd.rootfs", "sandbox.containerd.image",
 		"sandbox.read_only", "sandbox.deny_ptrace", "sandbox.no_cgroups",
 		"sandbox.images", "images.allow", "images.emulate", "images.max_bytes", "images.max_entries",
+		// The runner of a command pulls its image.
+		"images.credentials_file", "images.registries.NAME.mirrors", "images.registries.NAME.plain_http",
+		"images.registries.NAME.ca_file", "images.registries.NAME.token_hosts",
 		// An agent can change its environments during a visit.
 		"environments.enabled", "environments.python", "environments.uv", "environments.r", "environments.conda", "environments.rattler",
 		"environments.cran", "environments.bioconductor", "environments.preset", "environments.offline", "environments.find_links",
@@ -67,7 +70,7 @@ var keyClasses = classify(map[keyClass][]string{
 		"network.upstream_proxy.auth_file", "network.upstream_proxy.accept_unchecked_addresses", "resources.enforce_memory",
 		"sandbox.bwrap", "sandbox.shim", "sandbox.containerd.address", "sandbox.containerd.namespace", "sandbox.containerd.snapshotter",
 		"sandbox.containerd.hosts_dir", "sandbox.containerd.auth_file",
-		"images.credentials_file", "images.registries.", "images.retry_for", "images.cache_bytes", "images.evict_after", "images.emulators",
+		"images.retry_for", "images.cache_bytes", "images.evict_after", "images.emulators",
 		"images.on_demand", "images.on_demand_min_bytes", "images.background_copy",
 		"environments.build_cache", "environments.archive_cache",
 		"npu.ascend.dev", "npu.ascend.npu_smi", "npu.ascend.scan", "npu.nvidia.dev", "npu.nvidia.proc", "npu.nvidia.nvidia_smi", "npu.metrics_agents", "npu.scan_every",

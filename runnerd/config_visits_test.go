@@ -187,3 +187,41 @@ func TestWhatEachHostHasItsOwnOfPreventsAVisit(t *testing.T) {
 		}
 	}
 }
+
+func TestACommandWithAnImageNeedsTheHomesRegistries(t *testing.T) {
+	file := func(content string) string {
+		path := filepath.Join(t.TempDir(), "file")
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	report := func(login, ca string, mirrors ...string) *skerryv1.SettingsReport {
+		c := DefaultConfig()
+		c.Images.CredentialsFile = file(login)
+		c.Images.Registries["lab.example"] = Registry{Mirrors: mirrors, CAFile: file(ca)}
+		return c.settingsReport(hostFacts{backend: sandbox.Bubblewrap})
+	}
+	home := report("login", "ca", "a.example", "b.example")
+	for name, c := range map[string]struct {
+		there *skerryv1.SettingsReport
+		key   string
+	}{
+		"other paths":       {report("login\n", "ca\n", "a.example", "b.example"), ""},
+		"other credentials": {report("other", "ca", "a.example", "b.example"), "images.credentials_file"},
+		"other CA":          {report("login", "other", "a.example", "b.example"), "images.registries.lab.example"},
+		"other mirror":      {report("login", "ca", "b.example", "a.example"), "images.registries.lab.example"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			obstacle := func(command visit.Command) string {
+				return command.Obstacle(command.Terms("r1", home.Command, home.Content), c.there)
+			}
+			if _, keys, _ := strings.Cut(obstacle(visit.Command{Image: true}), "equal: "); keys != c.key {
+				t.Errorf("the unequal keys are %q, want %q", keys, c.key)
+			}
+			if got := obstacle(visit.Command{}); got != "" {
+				t.Errorf("without an image: %s", got)
+			}
+		})
+	}
+}
