@@ -3,7 +3,6 @@ package routing
 import (
 	"context"
 
-	"skerry.internal/internal/base/starter"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -13,7 +12,7 @@ import (
 func (c environmentRouter) usableAtHome(ctx context.Context, field, text, named, home string) (string, error) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
-	id, err := c.idAtHome(ctx, field, text, named, home)
+	id, err := c.usedEnvironmentID(ctx, field, text, Request{runner: named, field: "runner"})
 	if err != nil || id == "" {
 		return "", err
 	}
@@ -33,31 +32,6 @@ func (c environmentRouter) usableAtHome(ctx context.Context, field, text, named,
 		return "", nil
 	}
 	return id, nil
-}
-
-// idAtHome resolves a name as if there were no visit. It returns "" for a starter base that the home has yet to build.
-func (c environmentRouter) idAtHome(ctx context.Context, field, text, named, home string) (string, error) {
-	if !isEnvironmentName(text) {
-		return ownEnvironment(ctx, text), nil
-	}
-	if !starter.Is(text) {
-		env, err := c.environmentNamed(ctx, field, text, named)
-		return env.GetId(), err
-	}
-	if own, _, err := c.environmentsNamed(ctx, home, text); err != nil || own != nil && !own.GetShared() {
-		return own.GetId(), err
-	}
-	res, err := c.listOn(ctx, home)
-	if err != nil {
-		return "", err
-	}
-	own, base := pickNamed(ctx, res.Msg.GetEnvironments(), text) // an admin's own can be shared
-	for _, env := range []*skerryv1.Environment{own, base} {
-		if env.GetHead() != "" {
-			return env.GetId(), nil
-		}
-	}
-	return "", nil
 }
 
 // headOn returns an environment's current revision on a runner, or "" if that is unknown.

@@ -30,7 +30,7 @@ func (c environmentRouter) environmentID(ctx context.Context, field, text string
 }
 
 // usedEnvironmentID is environmentID for a call that runs where w says. It starts
-// to build a starter base that is missing there.
+// to build a starter base that is missing there, or at the home of a visiting workspace.
 func (c environmentRouter) usedEnvironmentID(ctx context.Context, field, text string, w Request) (string, error) {
 	if !isEnvironmentName(text) {
 		return ownEnvironment(ctx, text), nil
@@ -43,6 +43,9 @@ func (c environmentRouter) usedEnvironmentID(ctx context.Context, field, text st
 	unbuilt := env.GetShared() && env.GetHead() == "" || problem.Of(err).GetReason() == problem.NotFound
 	if !unbuilt || !starter.Is(text) {
 		return env.GetId(), err
+	}
+	if to, err = c.starterBuilder(to); err != nil {
+		return "", err
 	}
 	res, err := begun(ctx, c.Router, to, "", &skerryv1.CreateEnvironmentRequest{Name: text, WaitMs: proto.Uint32(0)}, to.Link.Environments.CreateEnvironment)
 	if problem.Of(err).GetField() == "language" { // a runner without starter bases

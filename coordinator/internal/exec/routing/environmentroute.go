@@ -113,21 +113,27 @@ func (c environmentRouter) environmentRunner(ctx context.Context, id, named stri
 	return at, nil
 }
 
-// runnerOfBase returns the runner of an environment that does not move with a workspace, or "". id may be empty.
-func (c environmentRouter) runnerOfBase(ctx context.Context, ws *raftlogv1.Workspace, id string) (string, error) {
+// baseOf returns the runner and the name of an environment that does not move with a workspace, or "". id may be empty.
+func (c environmentRouter) baseOf(ctx context.Context, ws *raftlogv1.Workspace, id string) (runner, name string, _ error) {
 	if id == "" || slices.Contains(ws.GetEnvironmentIds(), id) {
-		return "", nil
+		return "", "", nil
 	}
 	to, err := c.routeByID(ctx, ids.Environment, "options.environmentId", id)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	res, err := Forward(ctx, to, &skerryv1.ListEnvironmentsRequest{}, to.Link.Environments.ListEnvironments, Reads)
-	own := func(e *skerryv1.Environment) bool { return e.GetId() == id && !e.GetShared() }
-	if err != nil || slices.ContainsFunc(res.Msg.GetEnvironments(), own) {
-		return "", err
+	if err != nil {
+		return "", "", err
 	}
-	return to.Link.Name, nil
+	all := res.Msg.GetEnvironments()
+	switch i := slices.IndexFunc(all, func(e *skerryv1.Environment) bool { return e.GetId() == id }); {
+	case i < 0:
+		return to.Link.Name, id, nil
+	case all[i].GetShared():
+		return to.Link.Name, all[i].GetName(), nil
+	}
+	return "", "", nil
 }
 
 // findEnvironment returns an environment's id and runner, and leaves the gate again.

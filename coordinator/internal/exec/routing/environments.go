@@ -93,6 +93,11 @@ func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect
 	if err := s.Router.environments().checkKept(state.HomeOf(to.Workspace)); err != nil {
 		return nil, err
 	}
+	if asksForStarter(req.Msg) {
+		if to, err = s.Router.environments().starterBuilder(to); err != nil {
+			return nil, err
+		}
+	}
 	return begun(ctx, s.Router, to, req.Msg.GetIdempotencyKey(), req.Msg, to.Link.Environments.CreateEnvironment)
 }
 

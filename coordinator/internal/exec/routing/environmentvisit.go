@@ -9,6 +9,7 @@ import (
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/internal/base/starter"
 	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -26,13 +27,7 @@ func (c *Router) changeTerms(ws *raftlogv1.Workspace) *skerryv1.HomeTerms {
 // listOnVisit returns the environments of a visiting workspace, and those that have stayed at its home.
 // The latter are missing while the home is unreachable.
 func (c environmentRouter) listOnVisit(ctx context.Context, ws *raftlogv1.Workspace) ([]*skerryv1.Environment, error) {
-	// Any runner builds a starter base when a call needs it.
-	isBesideWorkspace := func(e *skerryv1.Environment) bool {
-		if e.GetShared() {
-			return starter.Is(e.GetName())
-		}
-		return e.GetAgent() == ws.GetAgent()
-	}
+	isBesideWorkspace := func(e *skerryv1.Environment) bool { return !e.GetShared() && e.GetAgent() == ws.GetAgent() }
 	visited, err := c.listOn(ctx, ws.GetRunner())
 	if err != nil {
 		return nil, err
@@ -71,25 +66,25 @@ func nameHomeIn(ws *raftlogv1.Workspace, response any) {
 func (c environmentRouter) recallForBase(ctx context.Context, req *skerryv1.CreateEnvironmentRequest) error {
 	selector := &skerryv1.WorkspaceSelector{Runner: req.GetRunner()}
 	home := c.Router.selected(ctx, selector).GetVisitHome()
-	if home == "" {
+	if home == "" || asksForStarter(req) {
 		return nil
 	}
-	if !req.GetShared() && !c.isOn(ctx, req.GetBase(), home) {
+	if !req.GetShared() && !c.staysAtHome(ctx, req.GetBase(), home) {
 		return nil
 	}
 	return c.Router.Recall(ctx, selector)
 }
 
-// isOn reports whether a runner has the environment with an id or name now. It leaves the gate again.
-func (c environmentRouter) isOn(ctx context.Context, text, runner string) bool {
+// staysAtHome reports whether the home has the environment with an id or name now, or would build it. It leaves the gate again.
+func (c environmentRouter) staysAtHome(ctx context.Context, text, home string) bool {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	id, err := c.environmentID(ctx, "", text)
 	if err != nil {
-		return false
+		return starter.Is(text) && problem.Of(err).GetReason() == problem.NotFound
 	}
 	to, err := c.routeByID(ctx, ids.Environment, "", id)
-	return err == nil && to.Link.Name == runner
+	return err == nil && to.Link.Name == home
 }
 
 // recallFrom ends the visit of the caller's workspace to a runner, on which a call needs another workspace.

@@ -86,7 +86,7 @@ func (l launch) checkAt(ctx context.Context, to Target) error {
 
 // checkJoinedEnvironment refuses a shared environment of the home to a command that joins an execution on a visit.
 func (x runnerExecutor) checkJoinedEnvironment(ctx context.Context, l launch, ws *raftlogv1.Workspace) error {
-	base, err := x.router.environments().runnerOfBase(ctx, ws, *l.environment())
+	base, _, err := x.router.environments().baseOf(ctx, ws, *l.environment())
 	if err != nil || base == "" || base == l.joins {
 		return err
 	}

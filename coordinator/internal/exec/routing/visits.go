@@ -59,7 +59,11 @@ func (x runnerExecutor) admit(ctx context.Context, l launch, to Target) (*skerry
 		return nil, Admission{}, err
 	}
 	path, err := x.router.Visits.Admit(ctx, ws, need, l.options().GetJoin())
-	return need, path, err
+	if UsesBase(need) && need.GetRunner() == ws.GetVisitHome() { // the visited runner does not know the environment
+		path.Checkable = false
+		path.MayReturn = true
+	}
+	return need, path, suggestOwnEnvironment(need, err)
 }
 
 // addPlacement adds to need what decides between permanent runners.
@@ -90,11 +94,7 @@ func (x runnerExecutor) addPlacement(ctx context.Context, l launch, ws *raftlogv
 	case hasPersistentHome:
 		need.RunnerReason = "its persistent home is there"
 	default:
-		base, err := x.router.environments().runnerOfBase(ctx, ws, *l.environment())
-		if need.Runner = base; base != "" {
-			need.RunnerReason = "it uses a shared environment of that runner"
-		}
-		return err
+		return x.router.environments().bindToBase(ctx, ws, *l.environment(), need)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ type choices struct {
 	down string
 	// bound says why it cannot visit any runner, or is "".
 	bound string
-	// barred says that only one of the admin's settings keeps it from a runner that fits.
+	// barred says that only one of the admin's settings, or a shared environment, keeps it from a runner that fits.
 	barred bool
 
 	at    time.Time
@@ -99,7 +99,8 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 			c.peers = append(c.peers, r.Name)
 		}
 		reachable := c.bound == "" || r.Name == ws.GetRunner() && h.GetRunner() == "" || r.Name == h.GetRunner()
-		c.barred = c.barred || !reachable && able && service.Reason == "" && h.GetRunner() == "" && !ws.GetStays()
+		anyRunnerWillDo := h.GetRunner() == "" || routing.UsesBase(h)
+		c.barred = c.barred || !reachable && able && service.Reason == "" && anyRunnerWillDo && !ws.GetStays()
 		wasLeft := r.Name == work.Home.Name && service.Reason != "" // its drain has migrated the workspace
 		if r.Name == home || wasLeft || misfits[r.Name] || !reachable {
 			continue

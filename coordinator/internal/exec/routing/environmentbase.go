@@ -1,0 +1,58 @@
+package routing
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/internal/base/starter"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// sharedReason precedes an environment's name in the RunnerReason of a command that the environment keeps on its runner.
+const sharedReason = "it uses that runner's shared environment "
+
+// asksForStarter reports whether a request only has a runner build a starter base.
+func asksForStarter(req *skerryv1.CreateEnvironmentRequest) bool {
+	bare := &skerryv1.CreateEnvironmentRequest{Name: req.GetName(), Runner: req.GetRunner(), Shared: req.GetShared(),
+		IdempotencyKey: req.GetIdempotencyKey(), WaitMs: req.WaitMs}
+	return starter.Is(req.GetName()) && proto.Equal(req, bare)
+}
+
+// starterBuilder returns the target that builds the starter bases for the workspace of to. During a visit, that is its home.
+func (c environmentRouter) starterBuilder(to Target) (Target, error) {
+	home := to.Workspace.GetVisitHome()
+	if home == "" {
+		return to, nil
+	}
+	return c.Router.Reach(&raftlogv1.Workspace{Agent: to.Workspace.GetAgent(), Runner: home})
+}
+
+// bindToBase keeps a command on the runner of its environment, if that does not move with the workspace.
+func (c environmentRouter) bindToBase(ctx context.Context, ws *raftlogv1.Workspace, id string, need *skerryv1.Held) error {
+	runner, name, err := c.baseOf(ctx, ws, id)
+	need.Runner = runner
+	if runner != "" {
+		need.RunnerReason = sharedReason + name
+	}
+	return err
+}
+
+// UsesBase reports whether a shared environment keeps a command on its runner.
+func UsesBase(need *skerryv1.Held) bool {
+	return strings.HasPrefix(need.GetRunnerReason(), sharedReason)
+}
+
+// suggestOwnEnvironment replaces the remedy of a command that is refused because bindToBase keeps it from other runners.
+func suggestOwnEnvironment(need *skerryv1.Held, refusal error) error {
+	name := strings.TrimPrefix(need.GetRunnerReason(), sharedReason)
+	e, isProblem := errors.AsType[*problem.Error](refusal)
+	if !UsesBase(need) || !isProblem || !strings.Contains(e.Message, need.GetRunnerReason()) {
+		return refusal
+	}
+	return e.Suggest("create your own environment with %s as its base, and use that one, which moves with the workspace", name)
+}
