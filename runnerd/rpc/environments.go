@@ -216,6 +216,10 @@ func (s environmentCalls) ListRevisions(ctx context.Context, req *connect.Reques
 	if out.Environment, err = s.environment(ctx, env); err != nil {
 		return nil, err
 	}
+	if head := req.Header().Get(visit.HeadHeader); head != "" {
+		env.Head = head
+		out.Environment.OutdatedInstances = outdatedInstances(s.instances, c.Agent, env)
+	}
 	for _, rev := range all {
 		out.Revisions = append(out.Revisions, apiRevision(rev, false))
 	}

@@ -181,6 +181,7 @@ func (f forwarder) unary(ctx context.Context, req *connect.Request[message]) (*c
 	f.noteCompletion(ctx, res.Msg)
 	hideVariables(ctx, res.Msg.Message)
 	nameHomeIn(to.Workspace, res.Msg.Message)
+	f.router.environments().addOutdatedAtHome(ctx, to.Workspace, res.Msg.Message)
 	if deletion, ok := req.Msg.Message.(*skerryv1.DeleteInstanceRequest); ok {
 		id := deletion.GetInstanceId()
 		return res, NotifyOwner(ctx, f.router.Store, to.Workspace.GetAgent(), "instance_deleted", id, "deleted instance "+id+" and its files")

@@ -90,6 +90,11 @@ func (s *Service) resume(ctx context.Context, to routing.Target, instance *skerr
 			return nil, err
 		}
 	}
+	if req.Msg.GetLatestEnvironment() {
+		if err := s.Router.AwaitEnvironment(ctx, to.Link.Name, instance.GetSpec().GetEnvironmentId()); err != nil {
+			return nil, err
+		}
+	}
 	resume := func(bool) error {
 		res, err = routing.Forward(ctx, to, req.Msg, to.Link.Instances.ResumeInstance, routing.Repeatable)
 		return err
