@@ -15,32 +15,21 @@ import (
 // An older time can also hide an entry's change from the outputs that need it. So a likely prerequisite keeps its time and
 // gets a warning. Any other file gets a warning with its new time.
 func (t *timing) takeSourceTimes(entries []*step) {
-	rules := t.project.targets
+	entries = slices.DeleteFunc(slices.Clone(entries), func(s *step) bool { return !t.staysNewerAtDest(s) })
+	slices.SortStableFunc(entries, func(a, b *step) int { return a.time.Compare(b.time) })
 	outputTimes := sync.OnceValues(t.timesOfOutputs)
 	var kept, hidden []*step
+	var keptTimes []time.Time
 	for _, s := range entries {
-		if !t.staysNewerAtDest(s) {
-			continue
-		}
-		file := path.Join(t.project.synced, s.path)
-		outdates := func(times []time.Time) bool { return anyBetween(times, s.from.modified, s.time.Add(-time.Nanosecond)) }
-		isUnneededDir := s.to.isDir() && !rules.MayNeed(file)
-		mayBeComputed := rules.MayName(file) && !rules.Names(file) && !isUnneededDir
-		if mayBeComputed {
+		// make would rebuild a file that became older than a kept one, even over a hand edit.
+		followsKept := !s.to.isDir() && anyBetween(keptTimes, s.from.modified, s.time)
+		if followsKept || t.isLikelyPrerequisite(s, outputTimes) {
 			kept = append(kept, t.forWarning(s))
+			keptTimes = append(keptTimes, s.time)
 			continue
 		}
-		if rules.MayBeInput(file) || rules.IsSource(file) || rules.NeedsVariable() {
-			all, own := outputTimes()
-			mayOutdateAny := outdates(all) || t.building || t.survey().unseenOutputs
-			if rules.IsSource(file) && mayOutdateAny {
-				kept = append(kept, t.forWarning(s))
-				continue
-			}
-			if rules.IsSource(file) && t.keepsTouch(s) {
-				continue
-			}
-			if outdates(own) {
+		if t.project.mayBeInput(s.path) || t.project.targets.NeedsVariable() {
+			if _, own := outputTimes(); s.outdatesAnyOf(own) {
 				hidden = append(hidden, s)
 			}
 		}
@@ -48,6 +37,22 @@ func (t *timing) takeSourceTimes(entries []*step) {
 	}
 	t.warn("these entries stay newer at the destination; if one is a target whose recipe has failed or changed, run make -B there", kept)
 	t.warn("these equal files get the source's older time; if the destination's outputs were built from their earlier content, run make -B there", hidden)
+}
+
+// outdatesAnyOf reports whether an entry is newer than one of some sorted times only with its planned time, and not with the source's.
+func (s *step) outdatesAnyOf(times []time.Time) bool {
+	return anyBetween(times, s.from.modified, s.time.Add(-time.Nanosecond))
+}
+
+// isLikelyPrerequisite reports whether an entry is a known source whose newer time matters, or a possible one beside a computed target.
+func (t *timing) isLikelyPrerequisite(s *step, outputTimes func() (all, own []time.Time)) bool {
+	rules, file := t.project.targets, path.Join(t.project.synced, s.path)
+	if rules.IsSource(file) {
+		all, _ := outputTimes()
+		return s.outdatesAnyOf(all) || t.building || t.survey().unseenOutputs || t.keepsTouch(s)
+	}
+	isUnneededDir := s.to.isDir() && !rules.MayNeed(file)
+	return rules.MayName(file) && !rules.Names(file) && !isUnneededDir
 }
 
 // keepsTouch reports whether a source stays newer, so that a sync back can bring its touch. The destination must have built
