@@ -24,7 +24,7 @@ func (t *timing) takeSourceTimes(entries []*step) {
 		// make would rebuild a file that became older than a kept one, even over a hand edit.
 		followsKept := !s.to.isDir() && anyBetween(keptTimes, s.from.modified, s.time)
 		if followsKept || t.isLikelyPrerequisite(s, outputTimes) {
-			kept = append(kept, t.forWarning(s))
+			kept = append(kept, s)
 			keptTimes = append(keptTimes, s.time)
 			continue
 		}
@@ -35,8 +35,24 @@ func (t *timing) takeSourceTimes(entries []*step) {
 		}
 		s.time = s.from.modified
 	}
-	t.warn("these entries stay newer at the destination; if one is a target whose recipe has failed or changed, run make -B there", kept)
+	t.warnOfNewer(kept)
 	t.warn("these equal files get the source's older time; if the destination's outputs were built from their earlier content, run make -B there", hidden)
+}
+
+// warnOfNewer names the known sources separately, so that many of them cannot hide a likely target.
+func (t *timing) warnOfNewer(entries []*step) {
+	var sources, others []*step
+	for _, s := range entries {
+		if t.project.isSource(s.path) {
+			sources = append(sources, t.forWarning(s))
+		} else {
+			others = append(others, t.forWarning(s))
+		}
+	}
+	const text = " stay newer at the destination; make may rebuild what needs them, so first save any copied or hand-edited output; " +
+		"if a recipe writes one of them and has failed or changed, run make -B there"
+	t.warn("these sources"+text, sources)
+	t.warn("these entries"+text, others)
 }
 
 // outdatesAnyOf reports whether an entry is newer than one of some sorted times only with its planned time, and not with the source's.
