@@ -57,6 +57,11 @@ func (c Command) OtherDisk(a, b *skerryv1.SettingsReport) string {
 	return ""
 }
 
+// IsShared reports whether a runner has declared one of its volumes shared.
+func IsShared(r *skerryv1.SettingsReport, volume string) bool {
+	return volumeIn(r.GetContent(), volume).Shared
+}
+
 // LeavesShared returns the first of the command's volumes that is shared on a, and known to be other storage on b. It returns "" if there is none.
 func (c Command) LeavesShared(a, b *skerryv1.SettingsReport) string {
 	for _, name := range c.Volumes {

@@ -223,6 +223,7 @@ func startAndShow(ctx context.Context, a *app, c *client.Client, f *runFlags, ca
 		hold = waitMS(min(f.wait, startHold))
 	}
 	o.WaitMs = &hold
+	o.Background = f.background
 	starting, started := a.starting(ctx, "command", "exec list")
 	e, err := call(starting, c, o)
 	started()

@@ -29,6 +29,10 @@ func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, pat
 	if WhyOnlyKnown(ctx) != "" {
 		return nil
 	}
+	if path.MayReturn && l.options().GetJoin() != "" { // nothing of the workspace runs at home, so a return would not help
+		path.Checkable = true
+		path.MayReturn = false
+	}
 	if path.Checkable {
 		if path.CheckWith != nil { // a runner applies terms in its own name without comparing them
 			to.terms = &skerryv1.HomeTerms{Runner: to.Link.Name, Settings: path.CheckWith}

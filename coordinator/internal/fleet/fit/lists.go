@@ -34,6 +34,8 @@ var (
 	LikeHome = List{sameArchitecture, sameTier, sameLabels, sameChips, sameSettings, enoughMemory, allowsChips}
 	// LikeOldHome replaces it if the home is too old to report its settings.
 	LikeOldHome = List{sameArchitecture, sameTier, sameDefaults, sameLabels, sameChips, withoutVolumes, allowsChips}
+	// OnlyHome replaces it if the home accepted the command without resolving its settings, but has them now.
+	OnlyHome = List{unresolved}
 	// InsteadOfHome replaces it if the home can never run the command. The other runner's settings then apply.
 	InsteadOfHome = List{sameArchitecture, sameTier, sameDefaults, sameLabels, sameChips, sameVolumes, hidesSecretPaths, allowsChips}
 	// Visit decides whether a runner takes visits now.

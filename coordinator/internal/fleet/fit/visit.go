@@ -73,6 +73,11 @@ var (
 		func(_ *Host, w *Work) string {
 			return visit.OtherVolume(w.Needs.Volumes[0], w.Home.Name) + ", after an upgrade of " + w.Home.Name
 		}}
+	unresolved = Check{Unlike,
+		func(*Host, *Work) bool { return true },
+		func(_ *Host, w *Work) string {
+			return "the command was accepted without the settings of " + w.Home.Name + ", as before an upgrade; cancel it and submit it again"
+		}}
 	sameDefaults = Check{Unlike,
 		otherDefaults,
 		func(_ *Host, w *Work) string {

@@ -22,10 +22,13 @@ func otherVolumes(h *Host, w *Work) string {
 }
 
 // AmbiguousVolumes says why the choice of a runner would decide which files a command can use, or returns the zero value.
-// able are the runners that could run it, and others the rest that may have its volumes. A gang uses several runners anyway.
+// able are the runners that could run it, and others the rest that may have its volumes.
 func AmbiguousVolumes(able, others []*Host, w *Work) Rejection {
-	if len(w.Command.Volumes) == 0 || w.Terms != nil || w.Nodes > 1 || len(able) == 0 {
+	if len(w.Command.Volumes) == 0 || w.Terms != nil || len(able) == 0 {
 		return Rejection{}
+	}
+	if w.Nodes > 1 {
+		return ambiguousForGang(able, w)
 	}
 	first := able[0]
 	for i, other := range slices.Concat(able, others) {
@@ -35,6 +38,24 @@ func AmbiguousVolumes(able, others []*Host, w *Work) Rejection {
 		}
 		if why != "" && other != first {
 			return Rejection{first.Name, Unlike, why}
+		}
+	}
+	return Rejection{}
+}
+
+// ambiguousForGang allows a disk on each node, because a gang uses several runners anyway. But if a volume is shared,
+// the first rank must not get another disk instead.
+func ambiguousForGang(able []*Host, w *Work) Rejection {
+	for _, name := range w.Command.Volumes {
+		command := visit.Command{Volumes: []string{name}}
+		at := slices.IndexFunc(able, func(h *Host) bool { return visit.IsShared(h.Scheduling.GetSettings(), name) })
+		if at < 0 {
+			continue
+		}
+		for _, h := range able {
+			if command.LeavesShared(able[at].Scheduling.GetSettings(), h.Scheduling.GetSettings()) != "" {
+				return Rejection{h.Name, Unlike, visit.OtherVolume(name, able[at].Name) + "; or select the runners of one storage by a label"}
+			}
 		}
 	}
 	return Rejection{}

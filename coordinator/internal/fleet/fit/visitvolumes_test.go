@@ -52,3 +52,20 @@ func TestVolumesOfACommandThatItsHomeCannotRun(t *testing.T) {
 		}
 	}
 }
+
+func TestAGangGetsEitherASharedVolumeOrADiskOnEachNode(t *testing.T) {
+	for storages, isAmbiguous := range map[string]bool{"a b c": false, "nfs nfs nfs": false, "a nfs nfs": true, "nfs nfs a": true} {
+		var able []*Host
+		for storage := range strings.FieldsSeq(storages) {
+			volume := visit.Volume{Storage: storage, Daemon: "root", Shared: storage == "nfs", Writable: true}
+			report := &skerryv1.SettingsReport{Content: map[string]string{visit.VolumePrefix + "v": volume.Content()}}
+			able = append(able, &Host{Scheduling: &skerryv1.SchedulingReport{Settings: report}})
+		}
+		held := &skerryv1.Held{Volumes: []string{"v"}, Nodes: 2}
+		w := WorkOf(held, nil)
+		w.Command = CommandOf(held)
+		if why := AmbiguousVolumes(able, nil, w).Message; strings.Contains(why, "volumes.v.shared_id") != isAmbiguous {
+			t.Errorf("%s: got %q", storages, why)
+		}
+	}
+}

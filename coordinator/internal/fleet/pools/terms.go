@@ -85,10 +85,12 @@ func likeness(h *skerryv1.Held, work *fit.Work) fit.List {
 		return fit.InsteadOfHome
 	case work.Terms != nil: // it keeps them even if the home has since lost a chip or a policy
 		return fit.LikeHome
-	case h.GetSettings() == nil && homeMayRun(work) && !joinsVisitor(h, work.Home.Name):
-		return fit.LikeOldHome
+	case h.GetSettings() != nil, joinsVisitor(h, work.Home.Name), !homeMayRun(work):
+		return fit.InsteadOfHome
+	case work.Home.Scheduling.GetSettings() != nil && fit.Command.Fits(work.Home, work):
+		return fit.OnlyHome
 	}
-	return fit.InsteadOfHome
+	return fit.LikeOldHome
 }
 
 // terms returns what the workspace's runner needs to treat a command as its home would. They are nil for a pool's command.
