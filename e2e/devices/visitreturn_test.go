@@ -9,6 +9,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test exempt=restarted: it inspects placement, and a home that has restarted during a move is avoided for a while
 func TestACommandWithoutChipsDoesNotProlongAnEndedVisit(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "", ownLab(t, 0, ""), chips(1, ""))
@@ -24,6 +25,7 @@ func TestACommandWithoutChipsDoesNotProlongAnEndedVisit(t *testing.T) {
 	s.awaitState(ann, viewer.Id, skerryv1.StateRunning)
 }
 
+//skerry:test exempt=restarted: it inspects placement, and a home that has restarted during a move is avoided for a while
 func TestABackgroundCommandOfTheCLIEndsAnIdleVisit(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "", chips(0, ""), chips(1, ""))
