@@ -166,9 +166,13 @@ type Held struct {
 	// The head of its environment when the request was accepted. Empty if that had none yet.
 	Revision string `protobuf:"bytes,30,opt,name=revision,proto3" json:"revision,omitempty"`
 	// It only finds or removes files, and so runs when space is short.
-	Cleanup       bool `protobuf:"varint,31,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Cleanup bool `protobuf:"varint,31,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
+	// It joins an execution on the runner in the field runner.
+	Joins bool `protobuf:"varint,32,opt,name=joins,proto3" json:"joins,omitempty"`
+	// The name of the shared environment that keeps it on that runner, if any.
+	SharedEnvironment string `protobuf:"bytes,33,opt,name=shared_environment,json=sharedEnvironment,proto3" json:"shared_environment,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Held) Reset() {
@@ -416,6 +420,20 @@ func (x *Held) GetCleanup() bool {
 		return x.Cleanup
 	}
 	return false
+}
+
+func (x *Held) GetJoins() bool {
+	if x != nil {
+		return x.Joins
+	}
+	return false
+}
+
+func (x *Held) GetSharedEnvironment() string {
+	if x != nil {
+		return x.SharedEnvironment
+	}
+	return ""
 }
 
 type HoldExecutionRequest struct {
@@ -675,8 +693,10 @@ func (x *AssignHeldRequest) GetPilot() string {
 }
 
 type AssignHeldResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Request       *HeldRequest           `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Request *HeldRequest           `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	// A home's settings at this moment, if it assigns a request to another runner. Its last report may be outdated.
+	Settings      *SettingsReport `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -714,6 +734,13 @@ func (*AssignHeldResponse) Descriptor() ([]byte, []int) {
 func (x *AssignHeldResponse) GetRequest() *HeldRequest {
 	if x != nil {
 		return x.Request
+	}
+	return nil
+}
+
+func (x *AssignHeldResponse) GetSettings() *SettingsReport {
+	if x != nil {
+		return x.Settings
 	}
 	return nil
 }
@@ -1485,7 +1512,7 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\x05shell\x18\x01 \x01(\v2\x1a.skerry.v1.RunShellRequestH\x00R\x05shell\x128\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.skerry.v1.RunCommandRequestH\x00R\acommand\x12/\n" +
 	"\x03job\x18\x03 \x01(\v2\x1b.skerry.v1.SubmitJobRequestH\x00R\x03jobB\t\n" +
-	"\arequest\"\xf8\x06\n" +
+	"\arequest\"\xbd\a\n" +
 	"\x04Held\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
@@ -1521,7 +1548,9 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\x0frequests_memory\x18\x1c \x01(\bR\x0erequestsMemory\x12\x1b\n" +
 	"\thas_image\x18\x1d \x01(\bR\bhasImage\x12\x1a\n" +
 	"\brevision\x18\x1e \x01(\tR\brevision\x12\x18\n" +
-	"\acleanup\x18\x1f \x01(\bR\acleanupB\v\n" +
+	"\acleanup\x18\x1f \x01(\bR\acleanup\x12\x14\n" +
+	"\x05joins\x18  \x01(\bR\x05joins\x12-\n" +
+	"\x12shared_environment\x18! \x01(\tR\x11sharedEnvironmentB\v\n" +
 	"\t_defaults\"m\n" +
 	"\x14HoldExecutionRequest\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.skerry.v1.HeldR\x04held\x120\n" +
@@ -1536,9 +1565,10 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\x04held\x18\x01 \x03(\v2\x0f.skerry.v1.HeldR\x04held\"L\n" +
 	"\x11AssignHeldRequest\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12\x14\n" +
-	"\x05pilot\x18\x02 \x01(\tR\x05pilot\"F\n" +
+	"\x05pilot\x18\x02 \x01(\tR\x05pilot\"}\n" +
 	"\x12AssignHeldResponse\x120\n" +
-	"\arequest\x18\x01 \x01(\v2\x16.skerry.v1.HeldRequestR\arequest\"w\n" +
+	"\arequest\x18\x01 \x01(\v2\x16.skerry.v1.HeldRequestR\arequest\x125\n" +
+	"\bsettings\x18\x02 \x01(\v2\x19.skerry.v1.SettingsReportR\bsettings\"w\n" +
 	"\x0eEndHeldRequest\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12,\n" +
@@ -1638,10 +1668,11 @@ var file_skerry_v1_runnerpool_proto_goTypes = []any{
 	(*RunCommandRequest)(nil),       // 24: skerry.v1.RunCommandRequest
 	(*SubmitJobRequest)(nil),        // 25: skerry.v1.SubmitJobRequest
 	(*CommandSettings)(nil),         // 26: skerry.v1.CommandSettings
-	(*Verdict)(nil),                 // 27: skerry.v1.Verdict
-	(*PoolProblem)(nil),             // 28: skerry.v1.PoolProblem
-	(*timestamppb.Timestamp)(nil),   // 29: google.protobuf.Timestamp
-	(*Execution)(nil),               // 30: skerry.v1.Execution
+	(*SettingsReport)(nil),          // 27: skerry.v1.SettingsReport
+	(*Verdict)(nil),                 // 28: skerry.v1.Verdict
+	(*PoolProblem)(nil),             // 29: skerry.v1.PoolProblem
+	(*timestamppb.Timestamp)(nil),   // 30: google.protobuf.Timestamp
+	(*Execution)(nil),               // 31: skerry.v1.Execution
 }
 var file_skerry_v1_runnerpool_proto_depIdxs = []int32{
 	23, // 0: skerry.v1.HeldRequest.shell:type_name -> skerry.v1.RunShellRequest
@@ -1653,40 +1684,41 @@ var file_skerry_v1_runnerpool_proto_depIdxs = []int32{
 	26, // 6: skerry.v1.HoldExecutionResponse.settings:type_name -> skerry.v1.CommandSettings
 	1,  // 7: skerry.v1.ListHeldResponse.held:type_name -> skerry.v1.Held
 	0,  // 8: skerry.v1.AssignHeldResponse.request:type_name -> skerry.v1.HeldRequest
-	27, // 9: skerry.v1.EndHeldRequest.verdict:type_name -> skerry.v1.Verdict
-	15, // 10: skerry.v1.PollPilotRequest.known:type_name -> skerry.v1.Allocation
-	28, // 11: skerry.v1.PollPilotRequest.leave:type_name -> skerry.v1.PoolProblem
-	15, // 12: skerry.v1.PollPilotResponse.allocation:type_name -> skerry.v1.Allocation
-	14, // 13: skerry.v1.PollPilotResponse.ended:type_name -> skerry.v1.EndedExecution
-	29, // 14: skerry.v1.Allocation.expires:type_name -> google.protobuf.Timestamp
-	29, // 15: skerry.v1.Allocation.cutoff:type_name -> google.protobuf.Timestamp
-	28, // 16: skerry.v1.Allocation.leaving:type_name -> skerry.v1.PoolProblem
-	30, // 17: skerry.v1.ExecutionPart.record:type_name -> skerry.v1.Execution
-	19, // 18: skerry.v1.ExportExecutionResponse.part:type_name -> skerry.v1.ExecutionPart
-	19, // 19: skerry.v1.ImportExecutionRequest.part:type_name -> skerry.v1.ExecutionPart
-	2,  // 20: skerry.v1.HoldControlService.HoldExecution:input_type -> skerry.v1.HoldExecutionRequest
-	4,  // 21: skerry.v1.HoldControlService.ListHeld:input_type -> skerry.v1.ListHeldRequest
-	6,  // 22: skerry.v1.HoldControlService.AssignHeld:input_type -> skerry.v1.AssignHeldRequest
-	8,  // 23: skerry.v1.HoldControlService.EndHeld:input_type -> skerry.v1.EndHeldRequest
-	10, // 24: skerry.v1.HomeSpaceService.CheckHomeSpace:input_type -> skerry.v1.CheckHomeSpaceRequest
-	12, // 25: skerry.v1.PilotControlService.PollPilot:input_type -> skerry.v1.PollPilotRequest
-	16, // 26: skerry.v1.PilotControlService.DismissPilot:input_type -> skerry.v1.DismissPilotRequest
-	18, // 27: skerry.v1.PilotControlService.ExportExecution:input_type -> skerry.v1.ExportExecutionRequest
-	21, // 28: skerry.v1.PilotControlService.ImportExecution:input_type -> skerry.v1.ImportExecutionRequest
-	3,  // 29: skerry.v1.HoldControlService.HoldExecution:output_type -> skerry.v1.HoldExecutionResponse
-	5,  // 30: skerry.v1.HoldControlService.ListHeld:output_type -> skerry.v1.ListHeldResponse
-	7,  // 31: skerry.v1.HoldControlService.AssignHeld:output_type -> skerry.v1.AssignHeldResponse
-	9,  // 32: skerry.v1.HoldControlService.EndHeld:output_type -> skerry.v1.EndHeldResponse
-	11, // 33: skerry.v1.HomeSpaceService.CheckHomeSpace:output_type -> skerry.v1.CheckHomeSpaceResponse
-	13, // 34: skerry.v1.PilotControlService.PollPilot:output_type -> skerry.v1.PollPilotResponse
-	17, // 35: skerry.v1.PilotControlService.DismissPilot:output_type -> skerry.v1.DismissPilotResponse
-	20, // 36: skerry.v1.PilotControlService.ExportExecution:output_type -> skerry.v1.ExportExecutionResponse
-	22, // 37: skerry.v1.PilotControlService.ImportExecution:output_type -> skerry.v1.ImportExecutionResponse
-	29, // [29:38] is the sub-list for method output_type
-	20, // [20:29] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	27, // 9: skerry.v1.AssignHeldResponse.settings:type_name -> skerry.v1.SettingsReport
+	28, // 10: skerry.v1.EndHeldRequest.verdict:type_name -> skerry.v1.Verdict
+	15, // 11: skerry.v1.PollPilotRequest.known:type_name -> skerry.v1.Allocation
+	29, // 12: skerry.v1.PollPilotRequest.leave:type_name -> skerry.v1.PoolProblem
+	15, // 13: skerry.v1.PollPilotResponse.allocation:type_name -> skerry.v1.Allocation
+	14, // 14: skerry.v1.PollPilotResponse.ended:type_name -> skerry.v1.EndedExecution
+	30, // 15: skerry.v1.Allocation.expires:type_name -> google.protobuf.Timestamp
+	30, // 16: skerry.v1.Allocation.cutoff:type_name -> google.protobuf.Timestamp
+	29, // 17: skerry.v1.Allocation.leaving:type_name -> skerry.v1.PoolProblem
+	31, // 18: skerry.v1.ExecutionPart.record:type_name -> skerry.v1.Execution
+	19, // 19: skerry.v1.ExportExecutionResponse.part:type_name -> skerry.v1.ExecutionPart
+	19, // 20: skerry.v1.ImportExecutionRequest.part:type_name -> skerry.v1.ExecutionPart
+	2,  // 21: skerry.v1.HoldControlService.HoldExecution:input_type -> skerry.v1.HoldExecutionRequest
+	4,  // 22: skerry.v1.HoldControlService.ListHeld:input_type -> skerry.v1.ListHeldRequest
+	6,  // 23: skerry.v1.HoldControlService.AssignHeld:input_type -> skerry.v1.AssignHeldRequest
+	8,  // 24: skerry.v1.HoldControlService.EndHeld:input_type -> skerry.v1.EndHeldRequest
+	10, // 25: skerry.v1.HomeSpaceService.CheckHomeSpace:input_type -> skerry.v1.CheckHomeSpaceRequest
+	12, // 26: skerry.v1.PilotControlService.PollPilot:input_type -> skerry.v1.PollPilotRequest
+	16, // 27: skerry.v1.PilotControlService.DismissPilot:input_type -> skerry.v1.DismissPilotRequest
+	18, // 28: skerry.v1.PilotControlService.ExportExecution:input_type -> skerry.v1.ExportExecutionRequest
+	21, // 29: skerry.v1.PilotControlService.ImportExecution:input_type -> skerry.v1.ImportExecutionRequest
+	3,  // 30: skerry.v1.HoldControlService.HoldExecution:output_type -> skerry.v1.HoldExecutionResponse
+	5,  // 31: skerry.v1.HoldControlService.ListHeld:output_type -> skerry.v1.ListHeldResponse
+	7,  // 32: skerry.v1.HoldControlService.AssignHeld:output_type -> skerry.v1.AssignHeldResponse
+	9,  // 33: skerry.v1.HoldControlService.EndHeld:output_type -> skerry.v1.EndHeldResponse
+	11, // 34: skerry.v1.HomeSpaceService.CheckHomeSpace:output_type -> skerry.v1.CheckHomeSpaceResponse
+	13, // 35: skerry.v1.PilotControlService.PollPilot:output_type -> skerry.v1.PollPilotResponse
+	17, // 36: skerry.v1.PilotControlService.DismissPilot:output_type -> skerry.v1.DismissPilotResponse
+	20, // 37: skerry.v1.PilotControlService.ExportExecution:output_type -> skerry.v1.ExportExecutionResponse
+	22, // 38: skerry.v1.PilotControlService.ImportExecution:output_type -> skerry.v1.ImportExecutionResponse
+	30, // [30:39] is the sub-list for method output_type
+	21, // [21:30] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerpool_proto_init() }
