@@ -169,14 +169,16 @@ func TestWhatEachHostHasItsOwnOfPreventsAVisit(t *testing.T) {
 		workload manifest.Workload
 		want     string
 	}{
-		"a name":                  {command, NetworkPolicy{Allow: []string{"a.example"}}, manifest.Workload{}, ""},
-		"only the home's address": {command, NetworkPolicy{Allow: []string{server + ":80"}}, manifest.Workload{}, ""},
-		"an address of both":      {command, NetworkPolicy{Allow: []string{server + ":80", bridge + ":80"}}, manifest.Workload{}, "network.policies.p.shared_id"},
-		"a policy that is unused": {job, NetworkPolicy{Host: true}, manifest.Workload{}, ""},
-		"a job's loopback":        {job, NetworkPolicy{}, manifest.Workload{Network: manifest.Network{Allow: []string{"127.0.0.1:80"}}}, "npu.shared_id"},
-		"a job's host policy":     {job, NetworkPolicy{Host: true}, manifest.Workload{Nodes: manifest.Nodes{Network: "p"}}, "npu.shared_id"},
-		"a gang's host policy":    {visit.Command{Network: "p", Gang: true}, NetworkPolicy{Host: true}, manifest.Workload{}, ""},
-		"an asset that is pinned": {job, NetworkPolicy{}, manifest.Workload{Assets: []manifest.Asset{{Host: "/a", SHA256: "00"}}}, ""},
+		"a name":                   {command, NetworkPolicy{Allow: []string{"a.example"}}, manifest.Workload{}, ""},
+		"only the home's address":  {command, NetworkPolicy{Allow: []string{server + ":80"}}, manifest.Workload{}, "network.policies.p.shared_id"},
+		"only the other's address": {command, NetworkPolicy{Allow: []string{"10.0.0.2:80"}}, manifest.Workload{}, "network.policies.p.shared_id"},
+		"a third host's address":   {command, NetworkPolicy{Allow: []string{"10.0.0.3:80"}}, manifest.Workload{}, ""},
+		"an address of both":       {command, NetworkPolicy{Allow: []string{server + ":80", bridge + ":80"}}, manifest.Workload{}, "network.policies.p.shared_id"},
+		"a policy that is unused":  {job, NetworkPolicy{Host: true}, manifest.Workload{}, ""},
+		"a job's loopback":         {job, NetworkPolicy{}, manifest.Workload{Network: manifest.Network{Allow: []string{"127.0.0.1:80"}}}, "npu.shared_id"},
+		"a job's host policy":      {job, NetworkPolicy{Host: true}, manifest.Workload{Nodes: manifest.Nodes{Network: "p"}}, "npu.shared_id"},
+		"a gang's host policy":     {visit.Command{Network: "p", Gang: true}, NetworkPolicy{Host: true}, manifest.Workload{}, ""},
+		"an asset that is pinned":  {job, NetworkPolicy{}, manifest.Workload{Assets: []manifest.Asset{{Host: "/a", SHA256: "00"}}}, ""},
 	} {
 		for sharedID, want := range map[string]string{"": c.want, "same": ""} {
 			home, there := report("r1", server, sharedID, c.policy, c.workload), report("r2", "10.0.0.2", sharedID, c.policy, c.workload)

@@ -61,7 +61,7 @@ type NetworkPolicy struct {
 	Interface string `yaml:"interface"`
 	// Give commands in workspaces only the proxy, without DNS and direct connections. That saves CPU time at each start. Instances are not affected.
 	ProxyOnlyCommands bool `yaml:"proxy_only_commands"`
-	// With host, or a rule for an address that each runner has: any text that names the servers on the runner's own host. Runners with the same text declare
+	// With host, or a rule for a runner's own address: any text that names the servers on the runner's own host. Runners with the same text declare
 	// that theirs are interchangeable, so commands with the policy may visit them. Empty keeps such commands at home, unless they use several nodes.
 	SharedID string `yaml:"shared_id"`
 }

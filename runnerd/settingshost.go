@@ -21,12 +21,12 @@ func (c Config) placeDigest(sharedID string) string {
 // addOwnParts adds a digest for each of the host's own servers and assets that a policy or a workload can use.
 func (c Config) addOwnParts(digests map[string]string, host hostFacts) {
 	for name, policy := range c.Network.Policies {
-		for _, part := range policy.ownServers(host.addresses) {
+		for _, part := range policy.comparedServers(host.addresses) {
 			digests[visit.OwnKey(visit.PolicyPrefix+name, part)] = c.placeDigest(policy.SharedID)
 		}
 	}
 	for _, w := range host.workloads {
-		parts := NetworkPolicy{Allow: w.Network.Allow, Host: w.Nodes.Network != ""}.ownServers(host.addresses)
+		parts := NetworkPolicy{Allow: w.Network.Allow, Host: w.Nodes.Network != "", SharedID: c.NPU.SharedID}.comparedServers(host.addresses)
 		if slices.ContainsFunc(w.Assets, isUnpinned) {
 			parts = append(parts, "assets")
 		}
@@ -38,18 +38,32 @@ func (c Config) addOwnParts(digests map[string]string, host hostFacts) {
 
 func isUnpinned(a manifest.Asset) bool { return a.Host != "" && a.SHA256 == "" }
 
+// comparedServers is ownServers, but has every allowed address if the policy is declared shared. The declaration then also
+// covers an address that only the other runner has.
+func (p NetworkPolicy) comparedServers(own []netip.Addr) []string {
+	if p.SharedID != "" {
+		own = p.addresses()
+	}
+	return p.ownServers(own)
+}
+
+// addresses returns those that the policy's rules name.
+func (p NetworkPolicy) addresses() (all []netip.Addr) {
+	for _, text := range p.Allow {
+		rule, _ := egress.ParseAllowRule(text) // the configuration is valid
+		if target, err := netip.ParseAddrPort(rule.String()); err == nil {
+			all = append(all, target.Addr().Unmap())
+		}
+	}
+	return all
+}
+
 // ownServers returns the allowed addresses that lead to a host with the given ones, or "network" for its whole network.
 func (p NetworkPolicy) ownServers(own []netip.Addr) (servers []string) {
 	if p.Host {
 		return []string{"network"}
 	}
-	for _, text := range p.Allow {
-		rule, _ := egress.ParseAllowRule(text) // the configuration is valid
-		target, err := netip.ParseAddrPort(rule.String())
-		if err != nil { // a name
-			continue
-		}
-		address := target.Addr().Unmap()
+	for _, address := range p.addresses() {
 		if address.IsLoopback() || address.IsUnspecified() || address.IsLinkLocalUnicast() || slices.Contains(own, address) {
 			servers = append(servers, address.String())
 		}

@@ -75,6 +75,7 @@ func TestAWaitNamesTheRunnerThatHasRefusedTheCommand(t *testing.T) {
 	s.wantRun(ann, job, "r1", "good")
 }
 
+//skerry:test exempt=away: its command must wait until the test frees a chip, and the added runner has free ones
 func TestACommandWhoseEnvironmentWasDeletedDoesNotWaitForItsHome(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "", chips(1, "")+noIndex, chips(1, "")+noIndex)

@@ -9,7 +9,6 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-//skerry:test exempt=restarted: it inspects placement, and a home that has restarted during a move is avoided for a while
 func TestACommandWithoutChipsDoesNotProlongAnEndedVisit(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "", ownLab(t, 0, ""), chips(1, ""))
@@ -25,7 +24,6 @@ func TestACommandWithoutChipsDoesNotProlongAnEndedVisit(t *testing.T) {
 	s.awaitState(ann, viewer.Id, skerryv1.StateRunning)
 }
 
-//skerry:test exempt=restarted: it inspects placement, and a home that has restarted during a move is avoided for a while
 func TestABackgroundCommandOfTheCLIEndsAnIdleVisit(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "", chips(0, ""), chips(1, ""))
@@ -47,4 +45,13 @@ func TestAJoinOfWhatDoesNotRunIsRefusedDuringAVisit(t *testing.T) {
 			t.Errorf("a join of %s: got %v, %v", id, e, err)
 		}
 	}
+}
+
+func TestANewTokenForOnlyTheHomeDoesNotPreventAJoin(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "", chips(0, ""), chips(1, ""))
+	ann := s.agentOn("ann", "r1")
+	job := s.awaitState(ann, ann.Start(t, "sleep 600", onChips(1)).Id, skerryv1.StateRunning)
+	s.CommandAs(s.Ready.Token, "token", "create", "--agent", "ann", "--runner-scope", "r1")
+	s.wantRun(ann, ann.Start(t, "true", &skerryv1.RunOptions{Join: job.Id}), "r2", "")
 }

@@ -196,3 +196,24 @@ func TestAWaitingCommandKeepsTheRevisionOfItsSubmission(t *testing.T) {
 	s.wantRun(mover, first, "r2", "before\n")
 	s.wantRun(mover, second, "r2", "before later\n")
 }
+
+func TestACommandGetsTheSecretThatItsHomeHasNow(t *testing.T) {
+	t.Parallel()
+	runner := func() (config, file string) {
+		file = devtest.WriteFile(t, filepath.Join(t.TempDir(), "key"), "old")
+		return chips(1, "") + fmt.Sprintf("network: {policies: {paid: {allow: [a.example], public: true, secrets: [{env: KEY, value_file: %q}]}}}\n", file), file
+	}
+	home, key := runner()
+	other, _ := runner()
+	s := newSite(t, "", home, other)
+	ann := s.agentOn("ann", "r1")
+	release := s.hold("r1", 1)
+	paid := func() *skerryv1.RunOptions { return &skerryv1.RunOptions{Npu: 1, Network: "paid", Background: true} }
+	s.wantRun(ann, ann.Start(t, "test $KEY = old", paid()), "r2", "")
+
+	devtest.WriteFile(t, key, "new")
+	e := ann.Start(t, "test $KEY = new", paid())
+	s.awaitReason(ann, e.Id, "network.policies.paid")
+	release()
+	s.wantRun(ann, e, "r1", "")
+}

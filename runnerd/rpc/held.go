@@ -113,6 +113,9 @@ func (s held) AssignHeld(ctx context.Context, req *connect.Request[skerryv1.Assi
 		return nil, problem.Missing("executionId", "the execution does not wait")
 	}
 	out := &skerryv1.AssignHeldResponse{Request: &skerryv1.HeldRequest{}}
+	if req.Msg.GetPilot() != "" {
+		out.Settings = s.submitter.settingsReport(0)
+	}
 	return answer(out, cmp.Or(err, proto.Unmarshal(request, out.Request)))
 }
 

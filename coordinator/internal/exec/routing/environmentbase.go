@@ -2,19 +2,13 @@ package routing
 
 import (
 	"context"
-	"errors"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/internal/base/starter"
-	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-// sharedReason precedes an environment's name in the RunnerReason of a command that the environment keeps on its runner.
-const sharedReason = "it uses that runner's shared environment "
 
 // asksForStarter reports whether a request only has a runner build a starter base.
 func asksForStarter(req *skerryv1.CreateEnvironmentRequest) bool {
@@ -37,22 +31,8 @@ func (c environmentRouter) bindToBase(ctx context.Context, ws *raftlogv1.Workspa
 	runner, name, err := c.baseOf(ctx, ws, id)
 	need.Runner = runner
 	if runner != "" {
-		need.RunnerReason = sharedReason + name
+		need.SharedEnvironment = name
+		need.RunnerReason = "it uses that runner's shared environment " + name
 	}
 	return err
-}
-
-// UsesBase reports whether a shared environment keeps a command on its runner.
-func UsesBase(need *skerryv1.Held) bool {
-	return strings.HasPrefix(need.GetRunnerReason(), sharedReason)
-}
-
-// suggestOwnEnvironment replaces the remedy of a command that is refused because bindToBase keeps it from other runners.
-func suggestOwnEnvironment(need *skerryv1.Held, refusal error) error {
-	name := strings.TrimPrefix(need.GetRunnerReason(), sharedReason)
-	e, isProblem := errors.AsType[*problem.Error](refusal)
-	if !UsesBase(need) || !isProblem || !strings.Contains(e.Message, need.GetRunnerReason()) {
-		return refusal
-	}
-	return e.Suggest("create your own environment with %s as its base, and use that one, which moves with the workspace", name)
 }

@@ -81,7 +81,8 @@ func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions,
 		if caller := auth.Caller(ctx); !caller.Allows(runner) { // the token reaches the execution through its home
 			return nil, caller.OutOfScope(runner, "options.join")
 		}
-		w.runner, w.joins = home, runner
+		w.runner = home
+		w.joins = runner
 	}
 	return s.Launcher.start(ctx, w, req)
 }

@@ -15,9 +15,6 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// JoinReason is the RunnerReason of a held command that joins an execution.
-const JoinReason = "it joins an execution there"
-
 // Visits queues the commands of workspaces on permanent runners, and moves those workspaces for them.
 type Visits interface {
 	// Waits reports whether a workspace has commands in the leader's queue that a new one may have to follow.
@@ -59,11 +56,11 @@ func (x runnerExecutor) admit(ctx context.Context, l launch, to Target) (*skerry
 		return nil, Admission{}, err
 	}
 	path, err := x.router.Visits.Admit(ctx, ws, need, l.options().GetJoin())
-	if UsesBase(need) && need.GetRunner() == ws.GetVisitHome() { // the visited runner does not know the environment
+	if need.GetSharedEnvironment() != "" && need.GetRunner() == ws.GetVisitHome() { // the visited runner does not know the environment
 		path.Checkable = false
 		path.MayReturn = true
 	}
-	return need, path, suggestOwnEnvironment(need, err)
+	return need, path, err
 }
 
 // addPlacement adds to need what decides between permanent runners.
@@ -84,11 +81,13 @@ func (x runnerExecutor) addPlacement(ctx context.Context, l launch, ws *raftlogv
 	case hasPersistentHome && l.joins != "" && l.joins != need.GetRunner():
 		return problem.Invalid("options.persistentHome", "omit it, or omit join to wait for the end of the visit",
 			"is on runner %q, but the joined execution is visiting runner %q", need.GetRunner(), l.joins)
-	case l.joins != "" && l.joins != need.GetRunner():
-		need.Runner, need.RunnerReason = l.joins, JoinReason
-		return x.checkJoinedEnvironment(ctx, l, ws)
 	case l.joins != "":
-		need.Runner, need.RunnerReason = l.joins, JoinReason
+		need.Joins = true
+		need.Runner = l.joins
+		need.RunnerReason = "it joins an execution there"
+		if l.joins != state.HomeOf(ws) {
+			return x.checkJoinedEnvironment(ctx, l, ws)
+		}
 	case l.named:
 		need.RunnerReason = "the call names that runner"
 	case hasPersistentHome:

@@ -69,6 +69,8 @@ type Work struct {
 	Terms   *skerryv1.HomeTerms
 	// Owner is the host user that the home gives a command with volumes. It is nil before the home has accepted the command.
 	Owner *skerryv1.HostOwner
+	// Joins is set if it must run beside another execution.
+	Joins bool
 }
 
 // WorkOf describes a queued request, whose token has the runner scope.

@@ -74,6 +74,9 @@ func otherDisk(reference, h *Host, w *Work) string {
 	if name == "" || hasLabels.fails(reference, w) {
 		return ""
 	}
+	if w.Joins { // no label can select another runner for it
+		return visit.OtherVolume(name, reference.Name)
+	}
 	return visit.OtherVolume(name, reference.Name) + "; to use this one anyway, select the runner by a label that " + reference.Name + " lacks"
 }
 

@@ -1,15 +1,12 @@
 package pools
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/exec/routing"
@@ -48,6 +45,8 @@ type choices struct {
 	bound string
 	// barred says that only one of the admin's settings, or a shared environment, keeps it from a runner that fits.
 	barred bool
+	// base is the name of that environment.
+	base string
 
 	at    time.Time
 	epoch uint64
@@ -70,110 +69,6 @@ func (f *finder) hostOf(r fit.Runner) *fit.Host {
 		h.Scheduling = l.Inventory().Scheduling
 	}
 	return h
-}
-
-// survey returns the choices of a command of caller. misfits are runners that have refused it. s is the workspace's stay, or nil.
-func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held, misfits map[string]bool, s *stay) *choices {
-	view, home := f.store.Read(), state.HomeOf(ws)
-	c := &choices{at: time.Now(), epoch: ws.GetEpoch(), bound: f.bound(ws, h)}
-	work := f.workOf(caller, ws, h)
-	f.surveyHome(c, ws, h, work, misfits[home])
-	if c.home && c.bound != "" && h.GetNodes() < 2 && ws.GetVisitHome() == "" {
-		return c
-	}
-	if onlyHomeAnswers(h, work) {
-		return c
-	}
-	likeHome, refuses, hasFreeChips := likeness(h, work), f.workspaces.Hosts(ws), map[string]bool{}
-	runners := f.placer.RunnersToVisit(view, ws.GetAgent())
-	// alike could run the command.
-	var alike []*fit.Host
-	for _, r := range runners {
-		host := f.hostOf(r)
-		if r.Name == ws.GetRunner() && r.Schedule == skerryv1.RunnerCordoned { // its workspaces stay usable
-			host.Schedule = ""
-		}
-		able := fit.Command.Fits(host, work)
-		service := fit.Visit.Reject(host, work)
-		if able && service.Reason == "" && fit.OtherRankVolume(work.Home, host, work) == "" {
-			c.peers = append(c.peers, r.Name)
-		}
-		reachable := c.bound == "" || r.Name == ws.GetRunner() && h.GetRunner() == "" || r.Name == h.GetRunner()
-		anyRunnerWillDo := h.GetRunner() == "" || routing.UsesBase(h)
-		c.barred = c.barred || !reachable && able && service.Reason == "" && anyRunnerWillDo && !ws.GetStays()
-		wasLeft := r.Name == work.Home.Name && service.Reason != "" // its drain has migrated the workspace
-		if r.Name == home || wasLeft || misfits[r.Name] || !reachable {
-			continue
-		}
-		switch service.Reason {
-		case fit.Down:
-			reconnects := view.Runner(r.Name).GetState() == skerryv1.RunnerUp
-			accepted := h.GetId() != "" && len(misfits) == 0 // it outlasts an outage
-			// Only the labels of such a runner are known.
-			if fit.Command.Failed(host, work).Reason != fit.Label && !view.PoolRunner(r.Name) {
-				c.down, c.later = r.Name, c.later || reconnects || accepted
-			}
-		case fit.OutOfScope, fit.Storage, fit.Pilot, fit.TooOld:
-		default:
-			if able && likeHome.Fits(host, work) {
-				alike = append(alike, host)
-			}
-			if able {
-				hasFreeChips[r.Name] = r.Devices[skerryv1.DeviceNPU].Free >= h.GetNpus()
-				c.add(r.Name, service, cmp.Or(likeHome.Reject(host, work).Message, refuses(r.Name), f.lacksSpace(view, ws, r.Name, s.hasCopy(r.Name))))
-			}
-		}
-	}
-	if why := fit.AmbiguousVolumes(alike, f.volumeHolders(view, ws, h, runners), work); why.Reason != "" {
-		c.visits = nil
-		c.later = false
-		c.unlike = slices.Insert(c.unlike, 0, why)
-	}
-	// A waiting command reports the first of these.
-	slices.SortStableFunc(c.unlike, func(a, b fit.Rejection) int {
-		return cmp.Compare(count(hasFreeChips[b.Runner]), count(hasFreeChips[a.Runner]))
-	})
-	if len(c.peers) < int(h.GetNodes()) && h.GetNodes() > 1 { // the director of gangs says what it lacks, or waits for it
-		c.visits = nil
-		c.few = c.home || !c.later
-	}
-	return c
-}
-
-// surveyHome finds whether the workspace's present home could run a command. After a migration, it must be like the one that accepted it.
-func (f *finder) surveyHome(c *choices, ws *raftlogv1.Workspace, h *skerryv1.Held, work *fit.Work, hasRefused bool) {
-	home := state.HomeOf(ws)
-	likeHome, present, migrated := likeness(h, work), work.Home, work.Home.Name != home
-	if migrated {
-		present = f.describe(ws, home)
-	}
-	c.lacks = fit.Command.Reject(present, work)
-	c.home = c.lacks.Reason == "" && !hasRefused && cmp.Or(h.GetRunner(), home) == home
-	if c.home && migrated && present.Up && !likeHome.Fits(present, work) {
-		c.home = false
-		c.lacks.Message = "it has become that while the command waited"
-		c.add(home, fit.Rejection{}, likeHome.Reject(present, work).Message)
-	}
-}
-
-// volumeHolders returns the permanent runners whose volumes an earlier command of the workspace may have used.
-// One that is down has the volumes that it last reported. One that has never reported counts only if it has a copy of the workspace.
-func (f *finder) volumeHolders(view state.Reader, ws *raftlogv1.Workspace, h *skerryv1.Held, runners []fit.Runner) (holders []*fit.Host) {
-	if len(h.GetVolumes()) == 0 || h.GetRunner() != "" {
-		return nil
-	}
-	for _, r := range runners {
-		host, record := f.hostOf(r), view.Runner(r.Name)
-		if host.Scheduling == nil && record.GetVolumes() != nil {
-			host.Scheduling = &skerryv1.SchedulingReport{Settings: &skerryv1.SettingsReport{Content: record.GetVolumes().GetContent()}}
-		}
-		mayHaveRun := host.Scheduling == nil && r.Name != state.HomeOf(ws) && copyOn(view, ws, r.Name) != nil
-		counts := host.Scheduling.GetSettings() != nil || mayHaveRun
-		if counts && !view.PoolRunner(r.Name) {
-			holders = append(holders, host)
-		}
-	}
-	return holders
 }
 
 // add notes a runner that has what the command needs. unlike is why it cannot be visited, or "".
@@ -226,20 +121,31 @@ func (f *finder) lacksSpace(view state.Reader, ws *raftlogv1.Workspace, runner s
 
 // refusal is the error of a command that no runner can run. It is nil if the home's own error says more.
 func (c *choices) refusal(home string) error {
-	if c.barred && c.lacks.Reason == fit.NPU && !c.few {
-		e := problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "ask an admin to change that setting, or to move the workspace to a runner with the chips",
+	var e *problem.Error
+	switch {
+	case c.barred && c.lacks.Reason == fit.NPU && !c.few:
+		e = problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "ask an admin to change that setting, or to move the workspace to a runner with the chips",
 			"%s, the runner of the workspace: %s; it cannot run elsewhere: %s", home, c.lacks.Message, c.bound)
 		e.Field = "options.npu"
-		return e
-	}
-	if c.lacks.Reason != fit.Label && (len(c.unlike) == 0 || c.few) {
+	case c.lacks.Reason != fit.Label && (len(c.unlike) == 0 || c.few):
 		return nil
-	}
-	if c.down != "" && len(c.unlike) == 0 {
+	case c.down != "" && len(c.unlike) == 0:
 		return rpcerr.Unreachable(c.down)
+	default:
+		e = c.noRunner(home)
 	}
+	if c.base != "" {
+		return e.Suggest("create your own environment with %s as its base, and use that one, which moves with the workspace", c.base)
+	}
+	return e
+}
+
+func (c *choices) noRunner(home string) *problem.Error {
 	const named = 4
-	reasons := []string{home + ", the runner of the workspace: " + cmp.Or(c.lacks.Message, "it has refused it")}
+	var reasons []string
+	if c.lacks.Message != "" {
+		reasons = append(reasons, home+", the runner of the workspace: "+c.lacks.Message)
+	}
 	for _, r := range c.unlike[:min(len(c.unlike), named)] {
 		reasons = append(reasons, r.Runner+": "+r.Message)
 	}

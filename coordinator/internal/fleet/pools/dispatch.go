@@ -37,7 +37,7 @@ func (d *dispatcher) send(ctx context.Context, e *entry, ws *raftlogv1.Workspace
 	if pilot == e.storage {
 		pilot = ""
 	}
-	req, err := assign(ctx, storage, e, pilot)
+	assigned, err := assign(ctx, storage, e, pilot)
 	if connect.CodeOf(err) == connect.CodeNotFound && pilot == "" { // an earlier call has arrived
 		d.queue.release(e, sent, pilot)
 		return nil
@@ -46,7 +46,7 @@ func (d *dispatcher) send(ctx context.Context, e *entry, ws *raftlogv1.Workspace
 		d.queue.release(e, unverified, pilot)
 		return err
 	}
-	atRunner, err := d.sendAsAgent(ctx, e, ws, req)
+	atRunner, err := d.sendAsAgent(ctx, e, ws, assigned)
 	switch {
 	case err == nil:
 		d.queue.release(e, sent, pilot)
@@ -62,8 +62,8 @@ func (d *dispatcher) send(ctx context.Context, e *entry, ws *raftlogv1.Workspace
 }
 
 // sendAsAgent also reports whether the agent's token and quota have let the request go to the runner.
-func (d *dispatcher) sendAsAgent(ctx context.Context, e *entry, ws *raftlogv1.Workspace, req *skerryv1.HeldRequest) (atRunner bool, err error) {
-	view := d.store.Read()
+func (d *dispatcher) sendAsAgent(ctx context.Context, e *entry, ws *raftlogv1.Workspace, assigned *skerryv1.AssignHeldResponse) (atRunner bool, err error) {
+	view, req := d.store.Read(), assigned.GetRequest()
 	if !auth.Valid(view.Token(e.GetTokenId()), d.store.Now()) {
 		return false, auth.Unauthenticated("the token was revoked or has expired")
 	}
@@ -83,7 +83,7 @@ func (d *dispatcher) sendAsAgent(ctx context.Context, e *entry, ws *raftlogv1.Wo
 	if refusal := d.checkQuota(ctx, procedure, message); refusal != nil {
 		return false, refusal
 	}
-	return true, d.router.SendHeld(ctx, ws, e.GetId(), req, d.finder.terms(caller, ws, e.Held))
+	return true, d.router.SendHeld(ctx, ws, e.GetId(), req, d.finder.terms(caller, ws, e.Held, assigned.GetSettings()))
 }
 
 // refused reports whether an error says that the request did not start and never will.
@@ -100,12 +100,12 @@ func refused(err error) bool {
 	return true
 }
 
-func assign(ctx context.Context, storage *links.Link, e *entry, pilot string) (*skerryv1.HeldRequest, error) {
+func assign(ctx context.Context, storage *links.Link, e *entry, pilot string) (*skerryv1.AssignHeldResponse, error) {
 	res, err := storage.Held.AssignHeld(ctx, connect.NewRequest(&skerryv1.AssignHeldRequest{ExecutionId: e.GetId(), Pilot: pilot}))
 	if err != nil {
 		return nil, err
 	}
-	return res.Msg.GetRequest(), nil
+	return res.Msg, nil
 }
 
 // describeError returns what an agent may see of an error.

@@ -44,8 +44,14 @@ func (v *visitor) begin(ctx context.Context, l *visitLine, e *entry, r *schedule
 		}
 	}
 	// The grant is kept during the pause after a failed job. A withdrawn one would be made again, and wake this round without end.
-	if !v.jobs.mayStart(ws.GetId()) || r.Chips > 0 && v.chips.Take(e.GetId()).Runners == nil {
+	if !v.jobs.mayStart(ws.GetId()) {
 		return false
+	}
+	if r.Chips > 0 {
+		taken := v.chips.Take(e.GetId())
+		if taken.Runners == nil {
+			return false
+		}
 	}
 	v.jobs.start(ctx, ws.GetId(), func() error { return v.run(ctx, ws, s, e, to, r.Chips > 0) })
 	return true
@@ -65,7 +71,8 @@ func (v *visitor) run(ctx context.Context, ws *raftlogv1.Workspace, s *stay, e *
 		err = v.move(ctx, ws, s, to)
 		ws = v.store.Read().Workspace(ws.GetId())
 	}
-	if err == nil && ws.GetRunner() == to && (!promised || v.chips.Promised(e.GetId())) {
+	hasItsChips := !promised || v.chips.Promised(e.GetId())
+	if err == nil && ws.GetRunner() == to && hasItsChips {
 		err = v.dispatcher.send(ctx, e, ws)
 	}
 	v.queue.mu.Lock()

@@ -19,7 +19,7 @@ import (
 
 // joinsVisitor reports whether a command must run beside an execution that is on a visit.
 func joinsVisitor(h *skerryv1.Held, home string) bool {
-	return h.GetRunnerReason() == routing.JoinReason && h.GetRunner() != home
+	return h.GetJoins() && h.GetRunner() != home
 }
 
 // admitJoin is Admit for such a command. It gets the settings of the same runner as the joined execution.

@@ -77,8 +77,9 @@ func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e 
 	} else {
 		e.obstacle = s.noRunner(eligible)
 	}
-	if why := cmp.Or(c.bound, anchor); why != "" && (c.bound != "" || len(eligible) > len(here)) {
-		e.obstacle.text += "; it cannot visit another runner: " + why
+	isKeptFromOthers := anchor != "" && len(eligible) > len(here)
+	if c.bound != "" || isKeptFromOthers {
+		e.obstacle.text += "; it cannot visit another runner: " + cmp.Or(c.bound, anchor)
 	} else if len(c.unlike) > 0 {
 		e.obstacle.text += fmt.Sprintf("; it cannot visit %s: %s", c.unlike[0].Runner, c.unlike[0].Message)
 	} else if r.Runners != nil {

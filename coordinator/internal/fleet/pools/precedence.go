@@ -3,7 +3,6 @@ package pools
 import (
 	"slices"
 
-	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/fit"
 	"skerry.internal/coordinator/internal/fleet/schedule"
 	"skerry.internal/coordinator/state"
@@ -84,7 +83,7 @@ func (v *visitor) countFree(runners []string, e *entry) (n uint32) {
 // A join never waits, so that an agent can always reach the commands that keep the workspace in use.
 func (p *precedence) holdsBack(later *skerryv1.Held, r *schedule.Request) bool {
 	switch {
-	case p == nil || later.GetRunnerReason() == routing.JoinReason || !p.request.Precedes(r):
+	case p == nil || later.GetJoins() || !p.request.Precedes(r):
 		return false
 	case p.chipsWait:
 		return true

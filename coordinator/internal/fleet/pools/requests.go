@@ -105,7 +105,8 @@ func (s *Submitter) attend(ctx context.Context, e *entry, until time.Time) (refu
 	defer cancel()
 	defer time.AfterFunc(time.Until(until), func() { s.queue.mu.update(func() {}) }).Stop()
 	s.queue.mu.await(limit, func() bool {
-		started := e.phase == sent || e.phase == closed || e.phase == unverified && len(e.refusals) == 0
+		mayHaveStarted := e.phase == unverified && len(e.refusals) == 0
+		started := e.phase == sent || e.phase == closed || mayHaveStarted
 		return started || e.phase == waiting && e.parked && !time.Now().Before(until)
 	})
 	s.queue.mu.Lock()

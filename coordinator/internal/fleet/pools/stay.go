@@ -3,6 +3,7 @@ package pools
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -20,7 +21,7 @@ const (
 	copyGrace = 2 * time.Second
 	// linger is how long an idle workspace stays on a visit, so that an agent's next command needs no move.
 	linger = 5 * time.Second
-	// avoidFor is how long a runner gets no visit of a workspace after a copy or a move has failed.
+	// avoidFor is how long a runner gets no visit of a workspace after a copy or a move has failed, unless one of the two reconnects.
 	avoidFor = 30 * time.Second
 )
 
@@ -52,6 +53,25 @@ type stay struct {
 type failure struct {
 	err error
 	at  time.Time
+	// from and to are the runners' links during the attempt. It says nothing of later ones.
+	from, to *links.Link
+}
+
+// attempt returns the failure that a copy or a move would have if it began now.
+func (v *visitor) attempt(ws *raftlogv1.Workspace, to string) failure {
+	return failure{from: v.links.Get(ws.GetRunner()), to: v.links.Get(to)}
+}
+
+func (f failure) endedWith(err error) failure {
+	f.err = err
+	f.at = time.Now()
+	return f
+}
+
+// hasReconnected reports whether a runner has a link other than the one of an attempt.
+func (v *visitor) hasReconnected(runner string, was *links.Link) bool {
+	now := v.links.Get(runner)
+	return now != nil && now != was
 }
 
 // stayOf needs mu.
@@ -66,6 +86,10 @@ func (v *visitor) stayOf(ws *raftlogv1.Workspace) *stay {
 		s.setUse(nil)
 		clear(s.copied)
 	}
+	maps.DeleteFunc(s.failures, func(to string, f failure) bool {
+		hasNewSource := f.from != nil && v.hasReconnected(f.from.Name, f.from)
+		return hasNewSource || v.hasReconnected(to, f.to)
+	})
 	return s
 }
 
@@ -155,6 +179,7 @@ func (v *visitor) copyAhead(ctx context.Context, ws *raftlogv1.Workspace, s *sta
 		return
 	}
 	started := v.jobs.start(ctx, "copy "+ws.GetId(), func() error {
+		attempt := v.attempt(ws, to)
 		err := v.workspaces.CopyAhead(ctx, ws, to)
 		v.queue.mu.Lock()
 		defer v.queue.mu.Unlock()
@@ -164,7 +189,7 @@ func (v *visitor) copyAhead(ctx context.Context, ws *raftlogv1.Workspace, s *sta
 		case err == nil:
 			s.copied[to] = time.Now()
 		default:
-			s.failures[to] = failure{err, time.Now()}
+			s.failures[to] = attempt.endedWith(err)
 		}
 		return nil
 	})
@@ -175,6 +200,7 @@ func (v *visitor) copyAhead(ctx context.Context, ws *raftlogv1.Workspace, s *sta
 
 // move brings a workspace to a runner. It runs as the workspace's job.
 func (v *visitor) move(ctx context.Context, ws *raftlogv1.Workspace, s *stay, to string) error {
+	attempt := v.attempt(ws, to)
 	err := v.workspaces.Visit(ctx, ws, to)
 	v.queue.mu.Lock()
 	defer v.queue.mu.Unlock()
@@ -183,7 +209,7 @@ func (v *visitor) move(ctx context.Context, ws *raftlogv1.Workspace, s *stay, to
 	if err == nil {
 		delete(s.failures, to)
 	} else if !s.inUse {
-		s.failures[to] = failure{err, time.Now()}
+		s.failures[to] = attempt.endedWith(err)
 	}
 	return err
 }

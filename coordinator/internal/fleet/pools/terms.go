@@ -18,6 +18,7 @@ func (f *finder) workOf(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 	work.SameLabels = f.scheduler.Settings().InterchangeableBy
 	work.Home = f.describe(ws, home)
 	work.Command = fit.CommandOf(h)
+	work.Joins = h.GetJoins()
 	work.Owner = h.GetSettings().GetOwner()
 	if h.GetSettings() != nil && !visit.OnlyOwner(h.GetSettings()) {
 		work.Terms = work.Command.Terms(home, h.GetSettings(), work.Home.Scheduling.GetSettings().GetContent())
@@ -94,12 +95,16 @@ func likeness(h *skerryv1.Held, work *fit.Work) fit.List {
 }
 
 // terms returns what the workspace's runner needs to treat a command as its home would. They are nil for a pool's command.
-func (f *finder) terms(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held) *skerryv1.HomeTerms {
+// current replaces the home's last report, unless it is nil.
+func (f *finder) terms(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held, current *skerryv1.SettingsReport) *skerryv1.HomeTerms {
 	if h.GetSettings() == nil && h.GetRevision() == "" {
 		return nil
 	}
 	work := f.workOf(caller, ws, h)
 	travel := work.Terms != nil
+	if travel && current != nil {
+		work.Terms = work.Command.Terms(work.Home.Name, work.Terms.GetSettings(), current.GetContent())
+	}
 	if travel && needsOtherRunner(h, work) {
 		travel = fit.LikeHome.Fits(f.describe(ws, ws.GetRunner()), work)
 	}
