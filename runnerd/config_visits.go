@@ -38,9 +38,6 @@ var keyClasses = classify(map[keyClass][]string{
 		"sandbox.backends", "sandbox.containerd.runtime", "sandbox.containerd.rootfs", "sandbox.containerd.image",
 		"sandbox.read_only", "sandbox.deny_ptrace", "sandbox.no_cgroups",
 		"sandbox.images", "images.allow", "images.emulate", "images.max_bytes", "images.max_entries",
-		// The runner of a command pulls its image.
-		"images.credentials_file", "images.registries.NAME.mirrors", "images.registries.NAME.plain_http",
-		"images.registries.NAME.ca_file", "images.registries.NAME.token_hosts",
 		// An agent can change its environments during a visit.
 		"environments.enabled", "environments.python", "environments.uv", "environments.r", "environments.conda", "environments.rattler",
 		"environments.cran", "environments.bioconductor", "environments.preset", "environments.offline", "environments.find_links",
@@ -65,6 +62,8 @@ var keyClasses = classify(map[keyClass][]string{
 		// Instances and tool workers do not move, and the home gets each command's record and output.
 		"instances.", "binds.", "tools.", "keep_logs", "keep_executions",
 		"images.layer", "images.sharing", "images.ids", "images.first_id", "images.id_count",
+		// The home pulls a visiting command's image.
+		"images.credentials_file", "images.registries.",
 		// These say how a host provides something, not what it provides.
 		"volumes.NAME.path", "volumes.NAME.description", "network.policies.NAME.interface",
 		"network.upstream_proxy.auth_file", "network.upstream_proxy.accept_unchecked_addresses", "resources.enforce_memory",

@@ -29,11 +29,6 @@ func (c Config) contentDigests(host hostFacts) map[string]string {
 	for name, policy := range c.Network.Policies {
 		digests[visit.PolicyPrefix+name] = c.policyDigest(policy)
 	}
-	for name, registry := range c.Images.Registries {
-		if digest := c.registryDigest(registry); digest != c.registryDigest(Registry{}) {
-			digests["images.registries."+name] = digest
-		}
-	}
 	// The commands of a daemon that is not root have its user and groups.
 	groups, _ := os.Getgroups() // it cannot fail on Linux
 	if os.Geteuid() == 0 {
@@ -66,7 +61,6 @@ func (c Config) effective(host hostFacts) Config {
 	}
 	c.Sandbox.ReadOnly = c.Sandbox.readOnly()
 	c.Network.WithoutNamespaces = host.networkFallback
-	c.Images.CredentialsFile = c.fileDigest(c.Images.CredentialsFile, bytes.TrimSpace)
 	// contentDigests compares the range as a whole, and each workload with its assets.
 	c.AgentUIDs = UIDs{}
 	c.NPU.Workloads = ""
@@ -133,14 +127,6 @@ func (c Config) policyDigest(p NetworkPolicy) string {
 		p.Secrets[i].ValueFile = c.fileDigest(s.ValueFile, s.received)
 	}
 	return digestOf(p)
-}
-
-// registryDigest takes the content of the CA file instead of its path. The order of the mirrors counts.
-func (c Config) registryDigest(r Registry) string {
-	r.Mirrors = append([]string(nil), r.Mirrors...)
-	r.CAFile = c.fileDigest(r.CAFile, bytes.TrimSpace)
-	r.TokenHosts = sorted(r.TokenHosts)
-	return digestOf(r)
 }
 
 // received returns the bytes that a command gets. A variable lacks the file's last line ending.

@@ -83,6 +83,8 @@ func (s *submitter) applyHomeTerms(ctx context.Context, sub submission) error {
 	command := visit.Command{Project: l.Attachments.Project, Network: cmp.Or(l.Network, skerryv1.NetworkNone), Volumes: l.Attachments.Volumes,
 		Chips: l.Devices != nil, Image: l.Image != "", Timeout: l.Timeout, Grace: l.Grace, CPUs: l.Resources.CPUs, Memory: l.Resources.Memory, Shm: l.Resources.Shm}
 	command.Gang = l.Rank != nil && l.Rank.Size > 1
+	// The other ranks of a multi-node job get their images themselves, and so does a new home after a migration.
+	l.ImageFromHome = command.Image && !command.Gang && visit.OnVisit(sub.header)
 	if l.Job != nil {
 		command.Workload = l.Devices.Workload
 	}
@@ -109,8 +111,7 @@ func (s *submitter) mayStartInstance(h http.Header) bool {
 	if h.Get(toolpolicy.InstancesHeader) == "" {
 		return false
 	}
-	limits, known, _ := visit.ReadLimits(h) // followHomeLimits returns the error
-	if onVisit := limits != nil || !known; onVisit {
+	if visit.OnVisit(h) {
 		return true
 	}
 	return s.checkInstances() == nil && s.instances.Limits().Max > 0

@@ -38,6 +38,9 @@ func WriteLimits(h http.Header, limits *skerryv1.WorkspaceLimits) {
 	h.Set(limitsHeader, Encode(limits))
 }
 
+// OnVisit reports whether WriteLimits has marked a call.
+func OnVisit(h http.Header) bool { return h.Get(limitsHeader) != "" }
+
 // ReadLimits returns nil limits for a workspace that is at home. If known is false, the workspace keeps the limits that it has.
 func ReadLimits(h http.Header) (limits *skerryv1.WorkspaceLimits, known bool, err error) {
 	switch text := h.Get(limitsHeader); text {

@@ -40,6 +40,16 @@ func homeRefusesInstances(directory links.Directory, ws *raftlogv1.Workspace) bo
 	return summary.GetMax() == 0 || summary.GetProblem() != ""
 }
 
+// imageHome returns the home of a visiting workspace, if a command with these settings gets its image from there.
+// It returns "" if the home can never run the command. A home that is too old to report settings may be able to.
+func imageHome(directory links.Directory, ws *raftlogv1.Workspace, settings *skerryv1.CommandSettings) string {
+	resolved := settings != nil && !visit.OnlyOwner(settings)
+	if resolved || HomeLimits(directory, ws) == nil {
+		return ws.GetVisitHome()
+	}
+	return ""
+}
+
 func (t Target) addHomeSettings(h http.Header) {
 	if t.Workspace.GetVisitHome() != "" {
 		visit.WriteLimits(h, t.homeLimits)

@@ -170,6 +170,7 @@ func (x runnerExecutor) start(ctx context.Context, l launch) (*started, error) {
 		return res, err
 	}
 	need, path, refusal := x.admit(inGate, l, to)
+	to.ImageHome = imageHome(x.router.Links, to.Workspace, need.GetSettings())
 	if path.Held {
 		refusal = cmp.Or(refusal, x.refuseHeld(inGate, l, to, path))
 		if refusal == nil {

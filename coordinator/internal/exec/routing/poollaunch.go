@@ -163,6 +163,7 @@ func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id strin
 	}
 	to.execution = id
 	to.terms = terms
+	to.ImageHome = imageHome(c.Links, to.Workspace, terms.GetSettings())
 	_, err = l.send(ctx, to, keyed)
 	return err
 }

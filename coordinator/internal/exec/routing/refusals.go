@@ -64,6 +64,7 @@ func FollowsWorkspace(refusal error) bool {
 
 // check is checkAt, after the runner has got the launch's image.
 func (x runnerExecutor) check(ctx context.Context, l launch, to Target) error {
+	to.OnlyChecks = true
 	if image := l.options().GetImage(); image != "" {
 		if err := x.router.Images(ctx, to, image); err != nil {
 			return err

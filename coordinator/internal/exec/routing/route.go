@@ -48,6 +48,10 @@ type Target struct {
 	homeLimits *skerryv1.WorkspaceLimits
 	// homeRefusesInstances is set for a visiting workspace whose home runs no instances.
 	homeRefusesInstances bool
+	// ImageHome, when set, is the home of a visiting workspace. It pulls the command's image in place of this runner.
+	ImageHome string
+	// OnlyChecks is set if the runner validates a command, and will not start it.
+	OnlyChecks bool
 	// Waited is set for the start of an instance.
 	Waited instancerecord.Waits
 }

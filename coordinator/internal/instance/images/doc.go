@@ -31,6 +31,7 @@
 // A start does not wait for that. The runner accepts the work and reports a demand when it needs
 // the image, so refused work pulls nothing. It repeats the demand to a new leader, and pulls alone
 // without one. Only a pilot, or a runner that cannot pull the image, gets it before the work.
+// So does a runner that a command visits with its home's settings: the home pulls the image, and that runner pulls no tag.
 //
 // For a start, a runner borrows a large image: it copies the metadata, and reads files on demand from
 // lenders. Its incomplete copy gives a name its meaning there, but is never a source or a replica.

@@ -135,6 +135,9 @@ func (n *Namer) Align(ctx context.Context, to routing.Target, ref, architecture 
 	if len(index.namesOn(to.Link.Name, key)) > 0 || record.GetImageId() != "" {
 		return nil
 	}
+	if to.ImageHome != "" { // Supplier.Ensure has replaced a superseded tag, without the visited runner's registry
+		return nil
+	}
 	return n.refreshTag(ctx, to, ref, Wanted(to, architecture))
 }
 

@@ -89,6 +89,9 @@ func (s *Supplier) Ensure(ctx context.Context, to routing.Target, ref string, at
 	if in(at.Holders)(runner) || !to.Link.KnowsInstances() {
 		return false, nil
 	}
+	if to.ImageHome != "" && at.Pullable {
+		return s.provideFromHome(ctx, to, ref, at)
+	}
 	pulls, outdated := at.Pullable && s.index.mayPull(at, runner), slices.Contains(at.outdated, runner)
 	alone := pulls && !to.Link.ReadsLayerTrees()
 	if pulls && !outdated && (alone || !s.store.Read().PoolRunner(runner)) {
@@ -132,7 +135,13 @@ func (s *Supplier) provide(ctx context.Context, to routing.Target, agent, ref st
 			return false, nil
 		}
 	}
-	_, err = once(ctx, &s.flights, to, []string{"copy", string(need), agent, at.name, at.Image.GetId(), fmt.Sprint(at.wanted)}, func(ctx context.Context) (_ struct{}, first error) {
+	return true, s.provideThrough(ctx, pullers, to, agent, ref, at, need)
+}
+
+// provideThrough has the first of the pullers that succeeds get the image, and copies it. Without pullers, it copies a stored image.
+func (s *Supplier) provideThrough(ctx context.Context, pullers []string, to routing.Target, agent, ref string, at Location, need extent) error {
+	key := []string{"copy", string(need), agent, at.name, at.Image.GetId(), fmt.Sprint(at.wanted), to.ImageHome}
+	_, err := once(ctx, &s.flights, to, key, func(ctx context.Context) (_ struct{}, first error) {
 		if len(pullers) == 0 {
 			return struct{}{}, s.bring(ctx, to, agent, ref, at, need)
 		}
@@ -145,7 +154,7 @@ func (s *Supplier) provide(ctx context.Context, to routing.Target, agent, ref st
 		}
 		return struct{}{}, first
 	})
-	return true, err
+	return err
 }
 
 // pullersFor returns runners that can pull an image for another, the preferred one first.
@@ -165,6 +174,9 @@ func (s *Supplier) pullThrough(ctx context.Context, puller string, to routing.Ta
 	from, err := s.finder.Router.Reach(to.Workspace.GetAgent(), puller, "")
 	if err != nil {
 		return err
+	}
+	if puller == to.Link.Name {
+		return s.obtain(ctx, to, ref, wanted, need)
 	}
 	if !s.index.follows(from.Link) {
 		if _, err := s.Pull(ctx, from, ref, nil); err != nil {

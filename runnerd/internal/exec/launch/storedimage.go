@@ -28,6 +28,9 @@ func storedImageHook(store *imagestore.Store) hook {
 			if l.Image == "" {
 				return nil
 			}
+			if l.ImageFromHome && !store.HoldStored(record.Agent, l.Image, record.Id) {
+				return refuse("the image %s, which comes from the workspace's home, is not on the visited runner; run the command again", l.Image)
+			}
 			pulling.Store(record.Id, l.Image)
 			defer pulling.Delete(record.Id)
 			_, err := store.Flat(decodelimit.WithCaller(ctx, l.Resources.Family), record.Agent, l.Image, record.Id, nil, nil)

@@ -37,6 +37,8 @@ type Launch struct {
 	Environment string `json:"environment,omitempty"`
 	// Image is the container image that the request selected, if any.
 	Image string `json:"image,omitempty"`
+	// ImageFromHome forbids a pull of Image, because the command is on a visit, and its home's registry may be another.
+	ImageFromHome bool `json:"image_from_home,omitempty"`
 	// CheckVenv refuses to start if the image's Python would hide the environment's packages.
 	CheckVenv bool `json:"check_venv,omitempty"`
 	// Relinked is set if an instance's network has changed since its sandbox started.

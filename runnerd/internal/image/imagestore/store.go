@@ -194,6 +194,12 @@ func (s *Store) Allows(ref string) bool {
 	return err == nil && s.cfg.Settings().Allow.check(r, "") == nil
 }
 
+// HoldStored keeps a stored image until Release(holder), and reports whether the store has it. It pulls nothing.
+func (s *Store) HoldStored(agent, ref, holder string) bool {
+	r, err := Variant{Store: s}.parse(ref, fieldImage)
+	return err == nil && s.catalog.find(agent, r, holder) != nil
+}
+
 // Use is Variant.Use without an architecture.
 func (s *Store) Use(ctx context.Context, agent, ref, holder string) (Unpacked, error) {
 	return Variant{Store: s}.Use(ctx, agent, ref, holder)
