@@ -46,6 +46,8 @@ type Environments struct {
 	ExtraHosts []string `yaml:"extra_hosts"`
 	// Directories of wheels, below sandbox.read_only.
 	FindLinks []string `yaml:"find_links"`
+	// Any text that names the host's package sources: its directories, the servers on it, its proxy, and the mirrors that its pip, conda and R are configured with. Runners with the same text declare that theirs are interchangeable, so an environment may change on either during a visit.
+	SharedID string `yaml:"shared_id"`
 	// Time limit for each step of an environment change.
 	Timeout config.Duration `yaml:"timeout"`
 	// Maximum number of environments per agent.

@@ -8,6 +8,8 @@ const (
 	travels keyClass = iota + 1
 	// mustEqual: a command that can observe the key visits only a runner where it has the same content.
 	mustEqual
+	// mustEqualToChange: commands cannot observe the key. An environment changes on a visited runner only if it has the same content.
+	mustEqualToChange
 	// atLeast: all of a runner's commands share the amount, so a command visits only a runner that has as much as its home.
 	atLeast
 	// admits: the key decides only whether a runner takes a command, and when. One that it takes cannot observe the key.
@@ -38,14 +40,17 @@ var keyClasses = classify(map[keyClass][]string{
 		"sandbox.backends", "sandbox.containerd.runtime", "sandbox.containerd.rootfs", "sandbox.containerd.image",
 		"sandbox.read_only", "sandbox.deny_ptrace", "sandbox.no_cgroups",
 		"sandbox.images", "images.allow", "images.emulate", "images.max_bytes", "images.max_entries",
-		// An agent can change its environments during a visit.
-		"environments.enabled", "environments.python", "environments.uv", "environments.r", "environments.conda", "environments.rattler",
-		"environments.cran", "environments.bioconductor", "environments.preset", "environments.offline", "environments.find_links",
-		"environments.allow_channels", "environments.allow_indexes", "environments.allow_git_hosts", "environments.extra_hosts",
-		"environments.timeout", "environments.per_agent", "environments.keep_revisions",
-		"environments.limits.cpus", "environments.limits.memory", "environments.limits.bytes", "environments.limits.entries",
+		// The visited runner stores a workspace's environments, and commands use their interpreters.
+		"environments.enabled", "environments.python", "environments.r", "environments.per_agent", "environments.keep_revisions",
+		"environments.limits.bytes", "environments.limits.entries",
 		"npu.ascend.driver", "npu.ascend.toolkit", "npu.ascend.mounts", "npu.ascend.set_env", "npu.ascend.renumber_nodes",
 		"npu.nvidia.libraries", "npu.nvidia.mounts", "npu.cdi.ignore_hooks", "npu.workloads", "npu.assets", "npu.shared_id",
+	},
+	mustEqualToChange: {
+		"environments.uv", "environments.conda", "environments.rattler",
+		"environments.cran", "environments.bioconductor", "environments.preset", "environments.offline", "environments.find_links",
+		"environments.allow_channels", "environments.allow_indexes", "environments.allow_git_hosts", "environments.extra_hosts",
+		"environments.shared_id", "environments.timeout", "environments.limits.cpus", "environments.limits.memory",
 	},
 	atLeast: {"store.disk_limit", "network.max_connections"},
 	admits: {

@@ -120,7 +120,7 @@ func TestTheReportFollowsTheClassOfEachKey(t *testing.T) {
 		if travelled != (class == travels || class == atLeast) {
 			t.Errorf("%s has the class %d, and its change travels: %t", key, class, travelled)
 		}
-		if compared := !maps.Equal(before.Content, after.Content); compared != (class == mustEqual) {
+		if compared := !maps.Equal(before.Content, after.Content); compared != (class == mustEqual || class == mustEqualToChange) {
 			t.Errorf("%s has the class %d, and its change is compared: %t", key, class, compared)
 		}
 	})

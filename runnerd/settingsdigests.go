@@ -47,6 +47,7 @@ func (c Config) contentDigests(host hostFacts) map[string]string {
 		digests[visit.WorkloadPrefix+w.ID] = c.workloadDigest(*w)
 	}
 	c.addOwnParts(digests, host)
+	c.addPackageSources(digests, host)
 	for setting, value := range host.inherited {
 		digests[visit.InheritedPrefix+setting] = value
 	}
@@ -76,11 +77,16 @@ var orderedLists = []string{"npu.ascend.set_env", "npu.nvidia.libraries", "envir
 func (c Config) plainDigests() map[string]string {
 	digests := map[string]string{}
 	eachKey("", reflect.ValueOf(c), func(key string, value reflect.Value) {
-		if keyClasses[key] != mustEqual {
+		reported := key
+		switch keyClasses[key] {
+		case mustEqual:
+		case mustEqualToChange:
+			reported = visit.ChangePrefix + key
+		default:
 			return
 		}
 		if value.Kind() != reflect.Slice {
-			digests[key] = digestOf(value.Interface())
+			digests[reported] = digestOf(value.Interface())
 			return
 		}
 		var items []string
@@ -90,7 +96,7 @@ func (c Config) plainDigests() map[string]string {
 		if !slices.Contains(orderedLists, key) {
 			slices.Sort(items)
 		}
-		digests[key] = digestOf(items)
+		digests[reported] = digestOf(items)
 	})
 	return digests
 }

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"net/netip"
 	"os"
-	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"skerry.internal/internal/format/toolconfig"
 	"skerry.internal/npu/manifest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/exec/launch"
@@ -27,8 +27,10 @@ type hostFacts struct {
 	accounts        launch.Accounts
 	// workloads are those that are available.
 	workloads []*manifest.Workload
-	// addresses are the host's own. They are left out if no rule could name them.
+	// addresses are the host's own.
 	addresses []netip.Addr
+	// toolURLs are those in the host's configuration of pip, conda and R.
+	toolURLs []string
 	// memory is the total of all sandboxes.
 	memory int64
 	// inherited is the result of inheritedState.
@@ -65,13 +67,10 @@ func (d *Daemon) hostFacts() hostFacts {
 	if d.device.Workloads != nil {
 		facts.workloads = d.device.Workloads.Catalogue().Workloads()
 	}
-	if len(d.settings.Load().Network.Policies) > 0 || slices.ContainsFunc(facts.workloads, hasNetwork) {
-		facts.addresses = hostAddresses()
-	}
+	facts.addresses = hostAddresses()
+	facts.toolURLs = toolconfig.URLs(d.cfg.Environments.Python, d.cfg.Environments.R)
 	return facts
 }
-
-func hasNetwork(w *manifest.Workload) bool { return len(w.Network.Allow) > 0 }
 
 func (c Config) settingsReport(host hostFacts) *skerryv1.SettingsReport {
 	l := c.Limits

@@ -66,8 +66,8 @@ func TestStepsGoHomeBeforeTheirCopyIsErased(t *testing.T) {
 	job := s.stay(mover)
 
 	// The leader cannot copy the steps while the home is down, and its successor gets no report of them.
-	s.Crash("r1")
 	made := devtest.Succeed(t, ann.Env.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Name: "science", Language: "python", WaitMs: new(uint32(0))})
+	s.Crash("r1")
 	steps, check := s.keptSteps(ann.Client, ann.Ended(made.Revision))
 	s.awaitEntry(token, "environment_end", made.Revision.Id, "")
 	s.Head.Kill()

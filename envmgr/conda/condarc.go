@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"skerry.internal/internal/format/toolconfig"
 )
 
 // mirrors are the channel locations in the host's conda configuration. Steps run
@@ -19,23 +21,9 @@ type mirrors struct {
 	byName map[string]string
 }
 
-// condarcPaths lists the configuration files, lowest priority first.
-func condarcPaths() []string {
-	home, _ := os.UserHomeDir()
-	dirs := []string{"/etc/conda", "/var/lib/conda", os.Getenv("CONDA_ROOT"), os.Getenv("MAMBA_ROOT_PREFIX"),
-		filepath.Join(cmp.Or(os.Getenv("XDG_CONFIG_HOME"), filepath.Join(home, ".config")), "conda"), filepath.Join(home, ".conda")}
-	var paths []string
-	for _, dir := range dirs {
-		dropIns, _ := filepath.Glob(filepath.Join(dir, "condarc.d", "*.y*ml"))
-		paths = append(append(paths, filepath.Join(dir, ".condarc"), filepath.Join(dir, "condarc")), dropIns...)
-	}
-	paths = append(paths, filepath.Join(home, ".condarc"), filepath.Join(home, ".mambarc"), os.Getenv("CONDARC"), os.Getenv("MAMBARC"))
-	return slices.DeleteFunc(paths, func(p string) bool { return !filepath.IsAbs(p) })
-}
-
 func hostMirrors() (mirrors, error) {
 	m := mirrors{byName: map[string]string{}}
-	for _, path := range condarcPaths() {
+	for _, path := range toolconfig.CondaFiles() {
 		if text, err := os.ReadFile(path); err == nil && m.merge(text) != nil {
 			// The parser's message may quote credentials.
 			return m, fmt.Errorf("the host's %s is not a valid conda configuration", filepath.Base(path))

@@ -56,7 +56,8 @@ func visitsEnv(clusterDir string) []string {
 
 func visitsFile(clusterDir string) string { return filepath.Join(clusterDir, "visits") }
 
-func (*away) runnerEnv() []string { return nil }
+// runnerEnv declares the runners' package sources the same, as they are on one host. Otherwise no environment would change on a visit.
+func (*away) runnerEnv() []string { return []string{"SKERRY_RUNNERD_ENVIRONMENTS_SHARED_ID=one-host"} }
 
 func (a *away) beforeCall(call *http.Request) error {
 	select {

@@ -7,6 +7,7 @@
 //     would pass one of its own maximums.
 //   - Its content must be equal on both runners, if the command can observe it. What Skerry cannot compare,
 //     such as a volume or a server on the host, counts as equal only if an admin has declared that.
+//   - Only the change of an environment observes it. If it differs, the change runs at home (ChangeObstacle).
 //   - It is an amount that a runner's commands share. The other runner must have as much.
 //   - Commands cannot observe it.
 //

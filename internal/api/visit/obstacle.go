@@ -75,6 +75,8 @@ func (c Command) observes(key string, settings *skerryv1.CommandSettings) bool {
 	switch {
 	case strings.HasPrefix(key, ownPrefix):
 		return !c.Gang && c.observes(userOf(key), settings)
+	case strings.HasPrefix(key, ChangePrefix):
+		return false
 	case strings.HasPrefix(key, PolicyPrefix):
 		return key == PolicyPrefix+network
 	case strings.HasPrefix(key, "network."):

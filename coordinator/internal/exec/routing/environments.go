@@ -74,31 +74,40 @@ func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect
 	if err := s.Router.environments().recallForBase(ctx, req.Msg); err != nil {
 		return nil, err
 	}
-	w := Request{runner: req.Msg.GetRunner(), field: "runner", executes: true}
-	base, err := s.Router.environments().usedEnvironmentID(ctx, "base", req.Msg.GetBase(), w)
+	route := func(ctx context.Context) (Target, error) { return s.Router.environments().routeCreation(ctx, req.Msg) }
+	to, err := s.Router.environments().routeChange(ctx, req.Msg.GetIdempotencyKey(), route)
 	if err != nil {
 		return nil, err
 	}
-	if req.Msg.Base = base; base != "" && w.runner == "" {
-		to, err := s.Router.environments().routeByID(ctx, ids.Environment, "base", base)
+	return begun(ctx, s.Router, to, req.Msg.GetIdempotencyKey(), req.Msg, to.Link.Environments.CreateEnvironment)
+}
+
+// routeCreation finds the runner of a new environment, and replaces the name of its base with the id.
+func (c environmentRouter) routeCreation(ctx context.Context, req *skerryv1.CreateEnvironmentRequest) (Target, error) {
+	w := Request{runner: req.GetRunner(), field: "runner", executes: true}
+	base, err := c.usedEnvironmentID(ctx, "base", req.GetBase(), w)
+	if err != nil {
+		return Target{}, err
+	}
+	req.Base = base
+	if base != "" && w.runner == "" {
+		to, err := c.routeByID(ctx, ids.Environment, "base", base)
 		if err != nil {
-			return nil, err
+			return Target{}, err
 		}
 		w.runner = cmp.Or(to.Workspace.GetVisitHome(), to.Workspace.GetRunner())
 	}
-	to, err := s.Router.routeRunner(ctx, w)
+	to, err := c.Router.routeRunner(ctx, w)
 	if err != nil {
-		return nil, err
+		return Target{}, err
 	}
-	if err := s.Router.environments().checkKept(state.HomeOf(to.Workspace)); err != nil {
-		return nil, err
+	if err := c.checkKept(state.HomeOf(to.Workspace)); err != nil {
+		return Target{}, err
 	}
-	if asksForStarter(req.Msg) {
-		if to, err = s.Router.environments().starterBuilder(to); err != nil {
-			return nil, err
-		}
+	if asksForStarter(req) {
+		return c.starterBuilder(to)
 	}
-	return begun(ctx, s.Router, to, req.Msg.GetIdempotencyKey(), req.Msg, to.Link.Environments.CreateEnvironment)
+	return to, nil
 }
 
 // checkKept returns an error if a permanent runner is known to keep no environments. One that is created during a visit could not return to it.

@@ -136,12 +136,16 @@ func (f forwarder) effect(req *message) effect {
 // begin routes a call. If it may start an execution, a drain waits for end.
 func (f forwarder) begin(ctx context.Context, req *message, send func(proto.Message) error) (to Target, end func(), err error) {
 	starts := f.rule.GetEffect() == skerryv1.Effect_EFFECT_START
+	route := func(ctx context.Context) (Target, error) { return f.route(ctx, req, send) }
 	if starts && f.rule.GetRoute() == skerryv1.Route_ROUTE_ENVIRONMENT {
 		if err := f.launcher.prepareEnvironment(ctx, f.rule.Key.JSONName(), req.text(f.rule.Key.Name())); err != nil {
 			return Target{}, nil, err
 		}
+		to, err = f.router.environments().routeChange(ctx, req.text("idempotency_key"), route)
+	} else {
+		to, err = route(ctx)
 	}
-	if to, err = f.route(ctx, req, send); err != nil || !starts {
+	if err != nil || !starts {
 		return to, func() {}, err
 	}
 	if err := checkStartOnVisit(ctx, to); err != nil {

@@ -1,0 +1,80 @@
+package runnerd
+
+import (
+	"net/netip"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"skerry.internal/envmgr/pip"
+	"skerry.internal/internal/api/visit"
+	"skerry.internal/internal/base/lazyre"
+)
+
+var versionedPython = lazyre.New(`^python\d+\.\d+`)
+
+// addPackageSources adds what decides an environment's packages besides the values of the keys.
+func (c Config) addPackageSources(digests map[string]string, host hostFacts) {
+	e := c.Environments
+	interpreter, _ := filepath.EvalSymlinks(e.Python) // a change reports a missing one
+	if name := versionedPython().FindString(filepath.Base(interpreter)); name != "" {
+		digests[visit.PythonKey] = name
+	}
+	if e.SharedID != "" {
+		return
+	}
+	var ofHost []string
+	if e.Preset == pip.Official {
+		ofHost = slices.Clone(host.toolURLs)
+	}
+	if proxy := c.Network.UpstreamProxy; proxy.URL != "" {
+		ofHost = append(ofHost, proxy.URL)
+	}
+	configured := slices.Concat(e.FindLinks, e.AllowChannels, e.AllowIndexes, e.AllowGitHosts, e.ExtraHosts, []string{e.CRAN, e.Bioconductor})
+	if e.Offline {
+		isServer := func(source string) bool { return !isDirectory(source) }
+		ofHost = slices.DeleteFunc(ofHost, isServer)
+		configured = slices.DeleteFunc(configured, isServer)
+	}
+	if len(ofHost) > 0 {
+		digests[visit.SourcesKey] = digestOf(ofHost)
+	}
+	for _, source := range slices.Concat(configured, ofHost) {
+		if part := ownPart(source, host.addresses); part != "" {
+			digests[visit.OwnKey(visit.SourcesKey, part)] = c.placeDigest("")
+		}
+	}
+}
+
+func isDirectory(source string) bool {
+	return strings.HasPrefix(source, "/") || strings.HasPrefix(source, "file:")
+}
+
+// ownPart returns the part of a host with the given addresses that a source is on: "files", or a name or address.
+// It returns "" for a source elsewhere. A source is a path, a URL or HOST[:PORT][/PATH].
+func ownPart(source string, own []netip.Addr) string {
+	if isDirectory(source) {
+		return "files"
+	}
+	if !strings.Contains(source, "://") {
+		source = "//" + source
+	}
+	u, err := url.Parse(source)
+	if err != nil {
+		return ""
+	}
+	name := strings.TrimSuffix(strings.ToLower(u.Hostname()), ".")
+	if name == "localhost" || strings.HasSuffix(name, ".localhost") {
+		return name
+	}
+	address, err := netip.ParseAddr(name)
+	if err != nil {
+		return ""
+	}
+	address = address.Unmap()
+	if address.IsLoopback() || address.IsUnspecified() || address.IsLinkLocalUnicast() || slices.Contains(own, address) {
+		return address.String()
+	}
+	return ""
+}
