@@ -73,7 +73,9 @@ var keyClasses = classify(map[keyClass][]string{
 		"volumes.NAME.path", "volumes.NAME.description", "network.policies.NAME.interface",
 		"network.upstream_proxy.auth_file", "network.upstream_proxy.accept_unchecked_addresses", "resources.enforce_memory",
 		"sandbox.bwrap", "sandbox.shim", "sandbox.containerd.address", "sandbox.containerd.namespace", "sandbox.containerd.snapshotter",
+		// The report has the digests of the images that these lead to.
 		"sandbox.containerd.hosts_dir", "sandbox.containerd.auth_file",
+		// These too say only how a host provides something.
 		"images.retry_for", "images.cache_bytes", "images.evict_after", "images.emulators",
 		"images.on_demand", "images.on_demand_min_bytes", "images.background_copy",
 		"environments.build_cache", "environments.archive_cache",

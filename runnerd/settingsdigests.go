@@ -48,6 +48,7 @@ func (c Config) contentDigests(host hostFacts) map[string]string {
 	}
 	c.addOwnParts(digests, host)
 	c.addPackageSources(digests, host)
+	c.addImageDigests(digests, host)
 	for setting, value := range host.inherited {
 		digests[visit.InheritedPrefix+setting] = value
 	}

@@ -29,6 +29,8 @@ type hostFacts struct {
 	workloads []*manifest.Workload
 	// addresses are the host's own.
 	addresses []netip.Addr
+	// imageDigest returns the digest of one of containerd's images, or "" if that is unknown. It may be nil.
+	imageDigest func(name string) string
 	// toolURLs are those in the host's configuration of pip, conda and R.
 	toolURLs []string
 	// memory is the total of all sandboxes.
@@ -68,6 +70,7 @@ func (d *Daemon) hostFacts() hostFacts {
 		facts.workloads = d.device.Workloads.Catalogue().Workloads()
 	}
 	facts.addresses = hostAddresses()
+	facts.imageDigest = d.host.Sandboxes.ImageDigest
 	facts.toolURLs = toolconfig.URLs(d.cfg.Environments.Python, d.cfg.Environments.R)
 	return facts
 }

@@ -10,6 +10,8 @@ import (
 	"skerry.internal/envmgr/pip"
 	"skerry.internal/internal/api/visit"
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/runnerd/internal/image/images"
+	"skerry.internal/sandbox"
 )
 
 var versionedPython = lazyre.New(`^python\d+\.\d+`)
@@ -43,6 +45,27 @@ func (c Config) addPackageSources(digests map[string]string, host hostFacts) {
 	for _, source := range slices.Concat(configured, ofHost) {
 		if part := ownPart(source, host.addresses); part != "" {
 			digests[visit.OwnKey(visit.SourcesKey, part)] = c.placeDigest("")
+		}
+	}
+}
+
+// addImageDigests adds what the tags of containerd's images mean on this host, which pulls them itself.
+func (c Config) addImageDigests(digests map[string]string, host hostFacts) {
+	if host.backend != sandbox.Containerd || host.imageDigest == nil {
+		return
+	}
+	if digest := host.imageDigest(c.Sandbox.Containerd.Image); digest != "" {
+		digests[visit.DefaultImageKey] = digest
+	}
+	for _, listed := range c.Sandbox.Images {
+		name, _ := images.FullName(listed) // the configuration is valid
+		if strings.Contains(name, "@") {
+			continue
+		}
+		if digest := host.imageDigest(name); digest != "" {
+			digests[visit.ListedImagePrefix+name] = digest
+		} else if ownPart(name, host.addresses) != "" {
+			digests[visit.ListedImagePrefix+name] = c.placeDigest("")
 		}
 	}
 }

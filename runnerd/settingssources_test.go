@@ -61,8 +61,7 @@ func TestAChangeNeedsTheHomesPackageSources(t *testing.T) {
 			home, there := reportsOf(c.configure)
 			_, remedy := visit.ChangeObstacle("r1", home, there)
 			wantObstacle(t, remedy, c.key)
-			var command visit.Command
-			wantObstacle(t, command.Obstacle(command.Terms("r1", home.Command, home.Content), there), "")
+			wantObstacle(t, obstacleOf(visit.Command{}, home, there), "")
 		})
 	}
 }
@@ -79,4 +78,38 @@ func TestAChangeNeedsTheHomesVersionOfPython(t *testing.T) {
 	})
 	obstacle, _ := visit.ChangeObstacle("r1", home, there)
 	wantObstacle(t, obstacle, "it has python3.15, and r1 has python3.14")
+}
+
+func TestContainerdsImagesAreComparedByDigest(t *testing.T) {
+	for name, c := range map[string]struct {
+		listed string
+		// digests has the known ones, by runner and image.
+		digests          map[string]string
+		plain, withImage string
+	}{
+		"same default":     {"lab.example/a:1", map[string]string{"r1 base:1": "x", "r2 base:1": "x"}, "", ""},
+		"other default":    {"lab.example/a:1", map[string]string{"r1 base:1": "x", "r2 base:1": "y"}, "sandbox.containerd.image", "sandbox.containerd.image"},
+		"unknown on one":   {"lab.example/a:1", map[string]string{"r1 base:1": "x", "r2 lab.example/a:1": "y"}, "", ""},
+		"other listed tag": {"lab.example/a:1", map[string]string{"r1 lab.example/a:1": "x", "r2 lab.example/a:1": "y"}, "", "sandbox.images"},
+		"own registry":     {"127.0.0.1:5000/a:1", nil, "", "sandbox.images"},
+		"by digest":        {"127.0.0.1:5000/a@sha256:" + strings.Repeat("1", 64), nil, "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			home, there := reportsOf(func(config *Config, host *hostFacts) {
+				config.Sandbox.Containerd.Image = "base:1"
+				config.Sandbox.Images = []string{c.listed}
+				host.backend = sandbox.Containerd
+				host.imageDigest = func(image string) string { return c.digests[config.Name+" "+image] }
+			})
+			wantObstacle(t, obstacleOf(visit.Command{}, home, there), c.plain)
+			wantObstacle(t, obstacleOf(visit.Command{Image: true}, home, there), c.withImage)
+			if differs := visit.OtherDefaultImage(home, there); differs != (c.plain != "") {
+				t.Errorf("the default images differ: %t", differs)
+			}
+		})
+	}
+}
+
+func obstacleOf(command visit.Command, home, there *skerryv1.SettingsReport) string {
+	return command.Obstacle(command.Terms("r1", home.Command, home.Content), there)
 }

@@ -24,6 +24,14 @@ func (h *Host) PullImage(ctx context.Context, name string, from containerd.Regis
 	return b.Pull(ctx, name, from)
 }
 
+// ImageDigest identifies the content of the default image, or of one after PullImage. It returns "" for any other.
+func (h *Host) ImageDigest(name string) string {
+	if b, ok := h.backend.(*containerd.Backend); ok {
+		return b.ImageDigest(name)
+	}
+	return ""
+}
+
 // Image returns the image that a policy runs in, or "" for the host's system.
 func (h *Host) Image(p Policy) string {
 	if p.Root != nil {

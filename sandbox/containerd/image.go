@@ -51,6 +51,16 @@ type unpacked struct {
 // ImageEnv returns the NAME=value pairs of an image after Prepare or Pull.
 func (b *Backend) ImageEnv(name string) []string { return b.loaded(name).env }
 
+// ImageDigest identifies the files and variables of an image after Prepare or Pull. It returns "" before.
+func (b *Backend) ImageDigest(name string) string {
+	image := b.loaded(name)
+	if image.chain == "" {
+		return ""
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %q", image.chain, image.env))
+	return hex.EncodeToString(sum[:16])
+}
+
 func (b *Backend) loaded(name string) unpacked {
 	value, _ := b.images.Load(name)
 	image, _ := value.(unpacked)

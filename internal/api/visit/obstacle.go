@@ -60,7 +60,8 @@ func (c Command) Obstacle(home *skerryv1.HomeTerms, there *skerryv1.SettingsRepo
 	if there == nil {
 		return "it is too old to apply the settings of " + home.GetRunner() + "; upgrade it"
 	}
-	return cmp.Or(c.unequalKeys(home, there.GetContent()), c.otherHost(home, there.GetContent()), c.localOwner(home), c.passedMaximum(home.GetSettings(), there.GetMaximums()))
+	content := there.GetContent()
+	return cmp.Or(c.unequalKeys(home, content), c.otherHost(home, content), c.otherImage(home, content), c.localOwner(home), c.passedMaximum(home.GetSettings(), there.GetMaximums()))
 }
 
 func (c Command) policy(settings *skerryv1.CommandSettings) string {
@@ -91,7 +92,7 @@ func (c Command) observes(key string, settings *skerryv1.CommandSettings) bool {
 		return key == WorkloadPrefix+c.Workload
 	case strings.HasPrefix(key, "npu."):
 		return c.Chips
-	case strings.HasPrefix(key, "images."), key == "sandbox.images":
+	case strings.HasPrefix(key, "images."), key == "sandbox.images", strings.HasPrefix(key, ListedImagePrefix):
 		return c.Image
 	}
 	return true
@@ -101,7 +102,8 @@ func (c Command) unequalKeys(home *skerryv1.HomeTerms, there map[string]string) 
 	const named = 5
 	var unequal []string
 	for key := range maps.Keys(union(home.GetContent(), there)) {
-		if home.GetContent()[key] != there[key] && c.observes(key, home.GetSettings()) && !strings.HasPrefix(key, ownPrefix) {
+		mayBeMissing := strings.HasPrefix(key, ownPrefix) || strings.HasPrefix(key, imagePrefix)
+		if home.GetContent()[key] != there[key] && c.observes(key, home.GetSettings()) && !mayBeMissing {
 			unequal = append(unequal, key)
 		}
 	}

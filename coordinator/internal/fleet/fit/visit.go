@@ -135,7 +135,8 @@ func lessMemory(h *Host, w *Work) bool {
 
 func otherDefaults(h *Host, w *Work) bool {
 	policyOf := func(h *Host) string { return cmp.Or(w.Network, h.Scheduling.GetDefaultNetwork(), skerryv1.NetworkNone) }
-	return policyOf(h) != policyOf(w.Home) || h.Scheduling.GetDefaultImage() != w.Home.Scheduling.GetDefaultImage()
+	otherContent := visit.OtherDefaultImage(h.Scheduling.GetSettings(), w.Home.Scheduling.GetSettings())
+	return policyOf(h) != policyOf(w.Home) || h.Scheduling.GetDefaultImage() != w.Home.Scheduling.GetDefaultImage() || otherContent
 }
 
 func otherLabel(h *Host, w *Work) string {
