@@ -47,6 +47,7 @@ func (c Config) contentDigests(host hostFacts) map[string]string {
 		digests[visit.WorkloadPrefix+w.ID] = c.workloadDigest(*w)
 	}
 	c.addOwnParts(digests, host)
+	c.addOwnProxy(digests, host)
 	c.addPackageSources(digests, host)
 	c.addImageDigests(digests, host)
 	for setting, value := range host.inherited {

@@ -49,6 +49,31 @@ func (c Config) addPackageSources(digests map[string]string, host hostFacts) {
 	}
 }
 
+// addOwnProxy treats an upstream proxy on the host as one of its own servers, for each policy and workload that allows traffic.
+// That proxy decides what a name leads to.
+func (c Config) addOwnProxy(digests map[string]string, host hostFacts) {
+	proxy := c.Network.UpstreamProxy.URL
+	if proxy == "" {
+		return
+	}
+	isOwn := ownPart(proxy, host.addresses) != ""
+	add := func(user, sharedID string) {
+		if isOwn || sharedID != "" { // the declaration also covers an address that only the other runner has
+			digests[visit.OwnKey(user, "proxy")] = c.placeDigest(sharedID)
+		}
+	}
+	for name, policy := range c.Network.Policies {
+		if len(policy.Allow) > 0 {
+			add(visit.PolicyPrefix+name, policy.SharedID)
+		}
+	}
+	for _, w := range host.workloads {
+		if len(w.Network.Allow) > 0 {
+			add(visit.WorkloadPrefix+w.ID, c.NPU.SharedID)
+		}
+	}
+}
+
 // addImageDigests adds what the tags of containerd's images mean on this host, which pulls them itself.
 func (c Config) addImageDigests(digests map[string]string, host hostFacts) {
 	if host.backend != sandbox.Containerd || host.imageDigest == nil {

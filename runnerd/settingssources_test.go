@@ -113,3 +113,21 @@ func TestContainerdsImagesAreComparedByDigest(t *testing.T) {
 func obstacleOf(command visit.Command, home, there *skerryv1.SettingsReport) string {
 	return command.Obstacle(command.Terms("r1", home.Command, home.Content), there)
 }
+
+func TestAProxyOnTheHostIsOneOfItsOwnServers(t *testing.T) {
+	for name, c := range map[string]struct{ proxy, sharedID, want string }{
+		"loopback":    {"http://localhost:3128", "", "network.policies.pypi.shared_id"},
+		"declared":    {"http://192.0.2.1:3128", "site", ""},
+		"on the home": {"http://192.0.2.1:3128", "", "network.policies.pypi.shared_id"},
+		"elsewhere":   {"http://proxy.example:3128", "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			home, there := reportsOf(func(config *Config, _ *hostFacts) {
+				config.Network.UpstreamProxy.URL = c.proxy
+				config.Network.Policies = map[string]NetworkPolicy{"pypi": {Allow: []string{"pypi.org:443"}, SharedID: c.sharedID}}
+			})
+			wantObstacle(t, obstacleOf(visit.Command{Network: "pypi"}, home, there), c.want)
+			wantObstacle(t, obstacleOf(visit.Command{}, home, there), "")
+		})
+	}
+}
