@@ -32,11 +32,9 @@ func (s *Store) readCommit(d Digest) (Commit, error) {
 }
 
 // Log returns up to limit commits, beginning with from and going to its
-// parents. A limit of 0 or less means all that no collection removed. The
-// history ends at the first parent that is not there any more: a collection
-// takes commits out while this goes on, and may keep some older ones, which no
-// head's history has any more, for a while. That one is gone which should not
-// be is found by Verify.
+// parents. A limit of 0 or less means the whole history. That ends where it was
+// cut (see IsCut), or at the first parent that a garbage collection has removed
+// meanwhile. Verify finds a parent that should not be missing.
 func (s *Store) Log(ctx context.Context, from Digest, limit int) ([]Commit, error) {
 	var log []Commit
 	for d := from; !d.IsZero() && (limit <= 0 || len(log) < limit); {
@@ -48,9 +46,27 @@ func (s *Store) Log(ctx context.Context, from Digest, limit int) ([]Commit, erro
 			return log, fmt.Errorf("log from %s: %w", from, err)
 		}
 		log = append(log, c)
+		if cut, err := s.IsCut(ctx, d); err != nil || cut {
+			return log, err
+		}
 		d = c.Parent
 	}
 	return log, nil
+}
+
+// IsCut reports whether a garbage collection or an import has made a commit the oldest of its history.
+// Its ancestors have then expired, even if the store still has them, for example for another head or a pin.
+func (s *Store) IsCut(ctx context.Context, commit Digest) (cut bool, err error) {
+	release, err := s.enter(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer release()
+	err = s.meta.View(func(tx *metadb.Tx) error {
+		cut = tx.Get(metadb.BucketShallow, commit.Bytes()) != nil
+		return nil
+	})
+	return cut, err
 }
 
 // shallowCommits returns the commits whose parents were collected.

@@ -62,12 +62,8 @@ func (x *Session) retained(ctx context.Context, commit Digest) ([]Commit, error)
 	if err != nil && (len(log) == 0 || !errors.Is(err, ErrCorrupt)) { // a damaged ancestor ends the history
 		return nil, err
 	}
-	shallow, err := shallowCommits(x.store.meta)
-	if err != nil {
-		return nil, err
-	}
 	n := 0
-	for ; n < len(log) && (n == 0 || !shallow[log[n-1].Digest]); n++ {
+	for ; n < len(log); n++ {
 		_, ok := x.Has(log[n].Digest, KindCommit)
 		if ok && !x.store.touches.vouched(log[n].Tree, roleDir) {
 			if ok, err = x.Complete(ctx, KindDirectory, log[n].Tree); err != nil {

@@ -7,6 +7,25 @@ import (
 	"testing"
 )
 
+func TestLogEndsAtACutThatAnotherRootOutlives(t *testing.T) {
+	s, dir, ctx := openStore(t, t.TempDir(), Config{}), t.TempDir(), t.Context()
+	var head Head
+	for i := range 5 {
+		writeFile(t, filepath.Join(dir, "f"), fmt.Sprint(i))
+		head = commit(t, s, "w", snapshot(t, s, dir, "").Tree, fmt.Sprint(i))
+	}
+	whole, err := s.ExportHistory(ctx, head.Commit)
+	if err := errors.Join(err, s.Pin(ctx, "replica", whole)); err != nil {
+		t.Fatal(err)
+	}
+	for range 4 {
+		collect(t, s, GCOptions{Keep: func(string) int { return 2 }})
+	}
+	if log, err := s.Log(ctx, head.Commit, 0); err != nil || len(log) != 2 {
+		t.Errorf("%d commits, want 2: %v", len(log), err)
+	}
+}
+
 func TestHistoryTreeOutlivesItsHead(t *testing.T) {
 	const commits, kept = historyGroup + 6, 10
 	s, dir, ctx := openStore(t, t.TempDir(), Config{}), t.TempDir(), t.Context()

@@ -104,7 +104,7 @@ func (h *fileHistory) skip(ctx context.Context, at cas.Digest) (cas.Digest, erro
 		if !ok || r.may(h.hash) {
 			break
 		}
-		if kept, err := h.kept(ctx, r.parent); err != nil || !kept {
+		if kept, err := keepsParent(ctx, h.store, at, r.parent); err != nil || !kept {
 			return at, err
 		}
 		at = r.parent
@@ -186,10 +186,10 @@ func (h *fileHistory) step(ctx context.Context, at cas.Digest) (*skerryv1.FileRe
 	}
 	change, parent := changeOf(before, now), c.Parent
 	// What was looked up was there only if the commits still are.
-	if kept, err := h.kept(ctx, at); err != nil || !kept {
+	if kept, err := h.store.Has(ctx, at); err != nil || !kept {
 		return nil, cas.Digest{}, err
 	}
-	if kept, err := h.kept(ctx, c.Parent); err != nil {
+	if kept, err := keepsParent(ctx, h.store, at, c.Parent); err != nil {
 		return nil, cas.Digest{}, err
 	} else if !kept {
 		change, parent, before = FileKept, cas.Digest{}, nil
@@ -205,14 +205,6 @@ func (h *fileHistory) step(ctx context.Context, at cas.Digest) (*skerryv1.FileRe
 		rev.PreviousDigest = before.Digest.String()
 	}
 	return rev, parent, nil
-}
-
-// kept reports whether a parent is still in the store, or there never was one.
-func (h *fileHistory) kept(ctx context.Context, parent cas.Digest) (bool, error) {
-	if parent.IsZero() {
-		return true, nil
-	}
-	return h.store.Has(ctx, parent)
 }
 
 func changeOf(before, now *cas.Entry) string {

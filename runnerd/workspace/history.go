@@ -51,8 +51,20 @@ func (h *history) hides(ctx context.Context, c cas.Commit) bool {
 	if !arrival.Is(c) {
 		return false
 	}
-	kept, _ := h.store.Has(ctx, c.Parent) // after an error, the commit is shown
+	kept, _ := keepsParent(ctx, h.store, c.Digest, c.Parent) // after an error, the commit is shown
 	return kept
+}
+
+// keepsParent reports whether a commit's parent is part of the retained history, or there never was one.
+// The store may have an expired parent, for example in the copy that an earlier visit has left.
+func keepsParent(ctx context.Context, store *cas.Store, commit, parent cas.Digest) (bool, error) {
+	if parent.IsZero() {
+		return true, nil
+	}
+	if cut, err := store.IsCut(ctx, commit); err != nil || cut {
+		return false, err
+	}
+	return store.Has(ctx, parent)
 }
 
 // commits yields the retained history, newest first.
@@ -67,7 +79,11 @@ func (h *history) commitsFrom(ctx context.Context, head cas.Digest) iter.Seq2[ca
 			if errors.Is(err, cas.ErrNotFound) && d != head {
 				return // older commits have expired
 			}
-			if !yield(c, err) {
+			cut := false
+			if err == nil {
+				cut, err = h.store.IsCut(ctx, d)
+			}
+			if !yield(c, err) || cut {
 				return
 			}
 			d = c.Parent
@@ -165,10 +181,20 @@ func (h *history) start(ctx context.Context, pageToken string) (cas.Digest, erro
 	if err != nil {
 		return at, problem.Invalid("pageToken", "pass nextPageToken unchanged", "is not valid")
 	}
-	if c, err := h.store.ReadCommit(ctx, at); err != nil || c.Head != h.id {
+	if c, err := h.store.ReadCommit(ctx, at); err != nil || c.Head != h.id || h.hasExpired(ctx, c) {
 		return at, problem.Missing("pageToken", "no such commit in this workspace, or it has expired: %s", retentionRule)
 	}
 	return at, nil
+}
+
+// hasExpired reports whether a commit is older than the retained history. A damaged history expires nothing.
+func (h *history) hasExpired(ctx context.Context, commit cas.Commit) bool {
+	for c, err := range h.commits(ctx) {
+		if err != nil || c.Seq <= commit.Seq {
+			return false
+		}
+	}
+	return true
 }
 
 // tree finds the snapshot that Workspace.View names.

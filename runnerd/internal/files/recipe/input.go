@@ -82,6 +82,13 @@ func inputOf(ctx context.Context, store *cas.Store, execution string, at cas.Dig
 		if !slices.Contains(workspace.Authors(workspace.RevisionOf(c)), execution) {
 			return c.Tree, nil
 		}
+		cut, err := store.IsCut(ctx, at)
+		if err != nil {
+			return cas.Digest{}, err
+		}
+		if cut && !c.Parent.IsZero() {
+			return cas.Digest{}, errExpired
+		}
 		at = c.Parent
 	}
 	return cas.Digest{}, nil
