@@ -105,6 +105,33 @@ func (s *Service) Import(ctx context.Context, p Portable) error {
 	return s.importShowing(ctx, p, p.Environment.Head)
 }
 
+// ImportLatest is Import for an environment that continues the copy here, as after a handover.
+// It also forgets the revisions that the other runner has removed.
+func (s *Service) ImportLatest(ctx context.Context, p Portable) error {
+	if err := s.Import(ctx, p); err != nil {
+		return err
+	}
+	s.edit.Lock()
+	defer s.edit.Unlock()
+	here, err := s.records.Revisions(ctx, p.Environment.ID)
+	if err != nil {
+		return err
+	}
+	var removed []string
+	for _, rev := range here {
+		// A revision that the other runner never had belongs to a branch: its number is unused there, or another's.
+		wasKnown := rev.Number <= p.Environment.Revisions
+		numberInUse := slices.ContainsFunc(p.Revisions, func(r Revision) bool { return r.Number == rev.Number })
+		if wasKnown && !numberInUse && rev.State != Building {
+			removed = append(removed, rev.ID)
+		}
+	}
+	if len(removed) == 0 {
+		return nil
+	}
+	return s.records.DeleteRevisions(ctx, removed)
+}
+
 // importShowing unpacks only the revision shown.
 func (s *Service) importShowing(ctx context.Context, p Portable, shown string) error {
 	if err := s.saveImported(ctx, p); err != nil {

@@ -98,7 +98,7 @@ func (m Mover) unpack(ctx context.Context, w *workspace.Workspace, req *skerryv1
 		return err
 	}
 	b := bundle.Bundle{Store: m.Store, Root: root}
-	if err := m.importEnvironments(ctx, b, w.Agent, req.GetForkOf() != ""); err != nil {
+	if err := m.importEnvironments(ctx, b, w.Agent, req); err != nil {
 		return err
 	}
 	if err := m.importImages(ctx, b, w.Agent); err != nil {
@@ -118,7 +118,7 @@ func (m Mover) unpack(ctx context.Context, w *workspace.Workspace, req *skerryv1
 	return w.Inherit(ctx, history, commit)
 }
 
-func (m Mover) importEnvironments(ctx context.Context, b bundle.Bundle, agent string, fork bool) error {
+func (m Mover) importEnvironments(ctx context.Context, b bundle.Bundle, agent string, req *skerryv1.AdoptWorkspaceRequest) error {
 	if m.Environments == nil {
 		return nil // the coordinator requires acceptLoss for this
 	}
@@ -127,8 +127,11 @@ func (m Mover) importEnvironments(ctx context.Context, b bundle.Bundle, agent st
 		return err
 	}
 	add := m.Environments.Import
-	if fork {
+	switch {
+	case req.GetForkOf() != "":
 		add = m.Environments.ImportFork
+	case req.GetVisit():
+		add = m.Environments.ImportLatest
 	}
 	for _, p := range envs {
 		for _, rev := range p.Revisions {
