@@ -265,7 +265,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewFileServiceHandler(&routing.FileService{Store: c.node, Router: c.router, Executions: c.executions, TraceArtifacts: artifact.TraceArtifacts}, opts...))
 	calls.Handle(rpc.NewEnvironmentServiceHandler(&routing.EnvironmentService{Store: c.node, Grants: c.grants, Router: c.router, Launcher: c.launcher}, opts...))
 	calls.Handle(rpc.NewNPUServiceHandler(&routing.NPUService{Store: c.node, Links: c.links, Router: c.router, Executions: c.executions, Launcher: c.launcher}, opts...))
-	storage := routing.StorageService{Router: c.router}
+	storage := routing.StorageService{Router: c.router, Copies: c.pools, Replicas: c.mover}
 	workspaces := &replication.WorkspaceService{Storage: storage, Store: c.node, Links: c.links, Mover: c.mover, Replicator: c.replicator, Router: c.router}
 	forks := &replication.ForkService{Store: c.node, Links: c.links, Issuer: c.issuer, Router: c.router, Restorer: c.restorer, Workspaces: workspaces}
 	calls.Handle(rpc.NewForkServiceHandler(forks, opts...))

@@ -20,7 +20,11 @@ import (
 )
 
 // StorageService implements skerry.v1.StorageService.
-type StorageService struct{ Router *Router }
+type StorageService struct {
+	Router   *Router
+	Copies   Copies
+	Replicas Replicas
+}
 
 // RouteMaintenance is RouteSelector for calls that show no file, with which an admin
 // can name any agent's workspace.
@@ -122,7 +126,7 @@ func (s StorageService) PruneStorage(ctx context.Context, req *connect.Request[s
 	if err != nil {
 		return nil, err
 	}
-	res, err := forwardStorage(ctx, to, req.Msg, Repeatable, rpc.StorageServiceClient.PruneStorage)
+	res, err := s.pruneEverywhere(ctx, to, req.Msg)
 	if err != nil {
 		return nil, err
 	}

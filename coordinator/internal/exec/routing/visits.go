@@ -169,12 +169,7 @@ func (c *Router) RouteRecords(ctx context.Context, sel *skerryv1.WorkspaceSelect
 
 // AtHome returns the target on a visiting workspace's home, for tool workers, whose state stays there.
 func (c *Router) AtHome(to Target) (Target, error) {
-	var last *raftlogv1.Branch
-	for _, b := range c.Store.Read().BranchesOfWorkspace(to.Workspace.GetId()) {
-		if b.GetRunner() == to.Workspace.GetVisitHome() && b.GetEpoch() > last.GetEpoch() {
-			last = b
-		}
-	}
+	last := c.copyAtHome(to.Workspace)
 	if last == nil {
 		return to, nil
 	}

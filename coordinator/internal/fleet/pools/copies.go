@@ -2,6 +2,8 @@ package pools
 
 import (
 	"context"
+	"slices"
+	"sync"
 	"time"
 
 	"skerry.internal/coordinator/internal/base/rpcerr"
@@ -20,6 +22,8 @@ const (
 	copiesEvery = 10 * time.Second
 	// Copies leave a tenth of a disk free, or maxSpare bytes of a large one.
 	maxSpare = 10 << 30
+	// eraseWait limits how long a prune waits for copies to be erased.
+	eraseWait = 10 * time.Second
 )
 
 // copies erases the branches that visits have left, once they no longer help.
@@ -32,6 +36,35 @@ type copies struct {
 	// checked is the time of the last round that looked at them, and any says that it found some.
 	checked time.Time
 	any     bool
+	// waiting counts the calls of EraseCopies. mu guards it.
+	waiting int
+	// pruned has the ids of the copies that hold what a prune has removed. The next leader erases them after copyLife.
+	pruned sync.Map
+}
+
+// EraseCopies implements routing.Copies.
+func (m *Manager) EraseCopies(ctx context.Context, workspace string, pruned bool) {
+	c, view := m.copies, m.store.Read()
+	for _, b := range view.BranchesOfWorkspace(workspace) {
+		if pruned && b.GetCopy() {
+			c.pruned.Store(b.GetId(), true)
+		}
+	}
+	erased := func() bool {
+		view := m.store.Read()
+		return !slices.ContainsFunc(view.BranchesOfWorkspace(workspace), func(b *raftlogv1.Branch) bool {
+			drop, _ := c.obsolete(view, b)
+			return drop && b.GetCopy()
+		})
+	}
+	if erased() {
+		return
+	}
+	m.mu.update(func() { c.waiting++ })
+	defer m.mu.update(func() { c.waiting-- })
+	ctx, cancel := context.WithTimeout(ctx, eraseWait)
+	defer cancel()
+	m.mu.await(ctx, erased)
 }
 
 // copyOn returns the latest branch that a workspace's visits have left on a runner, or nil.
@@ -52,8 +85,13 @@ func spares(l *links.Link, bytes uint64) bool {
 
 // round reports whether there may be copies. It needs mu.
 func (c *copies) round(ctx context.Context, view state.Reader) bool {
-	if c.any && time.Since(c.checked) < time.Second {
+	if c.any && c.waiting == 0 && time.Since(c.checked) < time.Second {
 		return true
+	}
+	for id := range c.pruned.Range {
+		if view.Branch(id.(string)) == nil {
+			c.pruned.Delete(id)
+		}
 	}
 	all := view.VisitCopies()
 	c.checked, c.any = time.Now(), len(all) > 0
@@ -83,7 +121,8 @@ func (c *copies) obsolete(view state.Reader, b *raftlogv1.Branch) (drop, last bo
 		}
 	}
 	old := len(later) >= maxCopies || c.store.Now().Sub(b.GetCreated().AsTime()) > copyLife
-	return old || runner.GetDrain() != nil || !spares(l, 0), true
+	_, pruned := c.pruned.Load(b.GetId())
+	return old || pruned || runner.GetDrain() != nil || !spares(l, 0), true
 }
 
 // drop runs as the workspace's job, so that no visit returns to a runner that is erasing.

@@ -74,15 +74,32 @@ func (e Eraser) EraseWorkspace(ctx context.Context, req *connect.Request[skerryv
 		sizes, err := e.measure(ctx, s)
 		return connect.NewResponse(&skerryv1.EraseWorkspaceResponse{Bytes: sizes}), err
 	}
+	freesSpace := !s.GetKeepExecutions() || e.holdsExpired(ctx, s) // a move alone frees next to nothing
 	for _, step := range []func(context.Context, scope) error{e.stop, e.eraseHistory, e.eraseWorkspaces} {
 		if err := step(ctx, s); err != nil {
 			return nil, err
 		}
 	}
-	if e.Collect != nil && !s.GetKeepExecutions() { // a move frees next to nothing
+	if e.Collect != nil && freesSpace {
 		e.Collect(e.Mover.Transfers.ForgetServed)
 	}
 	return connect.NewResponse(&skerryv1.EraseWorkspaceResponse{}), nil
+}
+
+// holdsExpired reports whether the copy that a returned workspace replaces may have snapshots which expired while it was away.
+func (e Eraser) holdsExpired(ctx context.Context, s scope) bool {
+	current := e.Mover.Workspaces.Open(s.GetWorkspace())
+	old, _ := e.Mover.Workspaces.AtEpoch(ctx, s.GetWorkspace(), s.GetEpoch()) // after an error, the periodic collection frees them
+	if old == nil || old == current || current == nil {
+		return false
+	}
+	log, _ := e.Mover.Store.Log(ctx, current.Head().Commit, 0)
+	if len(log) == 0 {
+		return false
+	}
+	oldest := log[len(log)-1]
+	hasExpiredParent, _ := e.Mover.Store.Has(ctx, oldest.Parent)
+	return hasExpiredParent || old.Head().Seq < oldest.Seq
 }
 
 // stop fences the workspaces, which also ties their environments to them, and ends their work.
