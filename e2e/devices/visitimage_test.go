@@ -2,6 +2,7 @@ package devices
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -67,4 +68,42 @@ func TestTheVisitedRunnerPullsIfTheHomeCannotRunTheCommand(t *testing.T) {
 	s := newSite(t, "", chips(0, "")+registries.home.Config(), chips(1, "")+registries.visitedConfig())
 	ann := s.agentOn("ann", "r1")
 	s.wantRun(ann, ann.Start(t, printOrigin, &skerryv1.RunOptions{Npu: 1, Image: registries.push(t, "box:1")}), "r2", "r2 box:1\n")
+}
+
+//skerry:test slow exempt=cold: it gives each runner its own registry
+func TestTheHomesPullDelaysOnlyItsOwnCommand(t *testing.T) {
+	registries := newTwoRegistries(t)
+	s := newSite(t, "", chips(1, "")+registries.home.Config(), chips(2, "")+registries.visitedConfig())
+	ann := s.agentOn("ann", "r1")
+	s.hold("r1", 1)
+	image := registries.push(t, "slow:1")
+	job := s.stay(ann)
+
+	resume := registries.home.Pause()
+	cancelled := ann.Start(t, "echo ran >marker", &skerryv1.RunOptions{Image: image, Concurrent: new(true), Background: true})
+	s.awaitReason(ann, cancelled.Id, "image: pulling "+image)
+	ordered := ann.Start(t, printOrigin, &skerryv1.RunOptions{Npu: 1, Image: image, Background: true})
+	s.awaitReason(ann, ordered.Id, "image: pulling "+image)
+	next := ann.Start(t, "test ! -e marker && echo no marker", &skerryv1.RunOptions{Background: true})
+	s.awaitReason(ann, next.Id, "execution "+ordered.Id)
+
+	s.wantRun(ann, ann.Start(t, "echo joined", &skerryv1.RunOptions{Join: job.Id}), "r2", "joined\n")
+	s.wantRun(ann, ann.Start(t, "echo last chip", &skerryv1.RunOptions{Npu: 1, Concurrent: new(true)}), "r2", "last chip\n")
+	s.Cancel(ann.Client, cancelled.Id)
+	if e := ann.Get(t, cancelled.Id); e.State != skerryv1.StateCancelled {
+		t.Errorf("the command was not cancelled during the pull: %v", e)
+	}
+
+	resume()
+	s.wantRun(ann, ordered, "r2", "r1 slow:1\n")
+	s.wantRun(ann, next, "r2", "no marker\n")
+
+	missing := &skerryv1.RunOptions{Image: registries.home.Host + "/missing:1", Join: job.Id, Background: true}
+	registries.visited.Push(t, "missing:1", imagetest.Bash(t))
+	resume = registries.home.Pause() // or the submission itself could get the error
+	failed := ann.Start(t, "true", missing)
+	resume()
+	if e := ann.Wait(t, failed.Id); !strings.Contains(e.GetVerdict().GetDetail(), "does not have the image") {
+		t.Errorf("the command did not end with the pull's error: %v", e)
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -35,6 +36,8 @@ type Registry struct {
 	CredentialsFile string
 	// Stop ends it early.
 	Stop func()
+	// Pause makes it answer no request until resume is called.
+	Pause func() (resume func())
 }
 
 // StartRegistry starts a registry that ends with the test. A private one needs User and Password.
@@ -61,6 +64,10 @@ func StartRegistry(t testing.TB, private bool) Registry {
 	go func() { _ = cmd.Wait(); close(ended) }()
 	r.Stop = func() { _ = cmd.Process.Kill(); <-ended }
 	t.Cleanup(r.Stop)
+	r.Pause = func() func() {
+		must(t, cmd.Process.Signal(syscall.SIGSTOP))
+		return func() { must(t, cmd.Process.Signal(syscall.SIGCONT)) }
+	}
 	for {
 		if conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", r.Host); err == nil {
 			must(t, conn.Close())

@@ -167,3 +167,24 @@ func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id strin
 	_, err = l.send(ctx, to, keyed)
 	return err
 }
+
+// ImageOf returns the image of a held request, given the caller's defaults. It may be "".
+func ImageOf(caller auth.Identity, req *skerryv1.HeldRequest) string {
+	if req.GetJob() != nil {
+		return ""
+	}
+	opts := proto.CloneOf(cmp.Or(launch{body: req}.options(), &skerryv1.RunOptions{}))
+	defaults.Apply(caller.Agent, opts)
+	return opts.GetImage()
+}
+
+// SupplyImage does the pull or copy of an image for which SendHeld would wait. The runner of ws need not have
+// the workspace yet, and the call does not enter the gate. ctx and terms are as for SendHeld.
+func (c *Router) SupplyImage(ctx context.Context, ws *raftlogv1.Workspace, image string, terms *skerryv1.HomeTerms) error {
+	to, err := c.Reach(&raftlogv1.Workspace{Agent: ws.GetAgent(), Runner: ws.GetRunner()})
+	if err != nil {
+		return err
+	}
+	to.ImageHome = imageHome(c.Links, ws, terms.GetSettings())
+	return c.Images(ctx, to, image)
+}

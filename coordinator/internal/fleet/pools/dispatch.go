@@ -63,15 +63,11 @@ func (d *dispatcher) send(ctx context.Context, e *entry, ws *raftlogv1.Workspace
 
 // sendAsAgent also reports whether the agent's token and quota have let the request go to the runner.
 func (d *dispatcher) sendAsAgent(ctx context.Context, e *entry, ws *raftlogv1.Workspace, assigned *skerryv1.AssignHeldResponse) (atRunner bool, err error) {
-	view, req := d.store.Read(), assigned.GetRequest()
-	if !auth.Valid(view.Token(e.GetTokenId()), d.store.Now()) {
-		return false, auth.Unauthenticated("the token was revoked or has expired")
+	caller, err := d.callerOf(e)
+	if err != nil {
+		return false, err
 	}
-	caller := auth.IdentityOf(view, view.Token(e.GetTokenId()), e.GetDelegated())
-	if e.Defaults != nil && caller.Agent != nil { // the agent may have changed them while the command waited
-		caller.Agent = proto.CloneOf(caller.Agent)
-		caller.Agent.Defaults = e.GetDefaults()
-	}
+	req := assigned.GetRequest()
 	ctx, done := context.WithCancel(auth.WithIdentity(ctx, caller))
 	defer done()
 	procedure, message := rpc.NPUServiceSubmitJobProcedure, any(req.GetJob())
@@ -84,6 +80,20 @@ func (d *dispatcher) sendAsAgent(ctx context.Context, e *entry, ws *raftlogv1.Wo
 		return false, refusal
 	}
 	return true, d.router.SendHeld(ctx, ws, e.GetId(), req, d.finder.terms(caller, ws, e.Held, assigned.GetSettings()))
+}
+
+// callerOf returns the identity that submitted e, with the defaults that it had then.
+func (d *dispatcher) callerOf(e *entry) (auth.Identity, error) {
+	view := d.store.Read()
+	if !auth.Valid(view.Token(e.GetTokenId()), d.store.Now()) {
+		return auth.Identity{}, auth.Unauthenticated("the token was revoked or has expired")
+	}
+	caller := auth.IdentityOf(view, view.Token(e.GetTokenId()), e.GetDelegated())
+	if e.Defaults != nil && caller.Agent != nil {
+		caller.Agent = proto.CloneOf(caller.Agent)
+		caller.Agent.Defaults = e.GetDefaults()
+	}
+	return caller, nil
 }
 
 // refused reports whether an error says that the request did not start and never will.

@@ -44,6 +44,7 @@
 // in one transaction, so it needs no record of the sending. An idle workspace returns after a short
 // time, because persistent homes, stopped instances and tool workers stay at home. The branch that a
 // visit leaves is marked as a copy: it shortens the next visit, and copies.go erases it.
+// A command's image is brought to its runner before that job too, while the command still waits (images.go).
 // The steps of environment changes are not held, and steps.go copies their records home.
 //
 // Any command that starts keeps its workspace on that runner. So an overdue command that needs a move holds the workspace's

@@ -36,6 +36,10 @@ func (v *visitor) begin(ctx context.Context, l *visitLine, e *entry, r *schedule
 	if to != state.HomeOf(ws) && !slices.Contains(v.choicesOf(ws, e, 0).visits, to) {
 		return false
 	}
+	hasImage := v.supplyImage(ctx, ws, e, to)
+	if !hasImage {
+		return false
+	}
 	if to != ws.GetRunner() {
 		e.obstacle = wait{waitreason.Workspace, "its workspace to arrive on " + to}
 		if !s.ready(to) {

@@ -64,6 +64,9 @@ type entry struct {
 	position int
 	// choices are the permanent runners for it, as last surveyed.
 	choices *choices
+	// image is the name of its image, once that has been read. supply is the last attempt to bring it to a runner, or nil.
+	image  string
+	supply *imageSupply
 }
 
 // wish is the demand of a call that cannot be held.
@@ -200,6 +203,7 @@ func (q *queue) forget(view state.Reader) {
 // close needs mu.
 func (q *queue) close(e *entry) {
 	e.phase = closed
+	e.dropSupply()
 	delete(q.entries, e.GetId())
 }
 

@@ -157,9 +157,12 @@ func (v *visitor) serveWaiting(ctx context.Context, view state.Reader, l *visitL
 	holder, first, acted := s.use.GetHolder(), true, false
 	for at, e := range l.waiting {
 		r := v.chips.RequestOf(e.Held, acceptedAt(e), state.HomeOf(l.ws))
+		lacksImage := v.imageIsLate(l.ws, e)
 		switch {
 		case holder != "" && !e.GetConcurrent():
 			e.obstacle = wait{waitreason.Workspace, "execution " + holder + ", which holds the workspace; to run beside it, cancel the queued command and repeat it with concurrent"}
+		case lacksImage:
+			e.obstacle = e.imageWait()
 		case s.precedence.holdsBack(e.Held, r):
 			e.obstacle = s.precedence.describe()
 		default:
@@ -177,7 +180,7 @@ func (v *visitor) serveWaiting(ctx context.Context, view state.Reader, l *visitL
 			holder = e.GetId()
 		}
 		e.position = at + int(count(s.use.GetHolder() != "")) // in its workspace's queue, as on a runner
-		if e.GetNpus() > 0 {
+		if e.GetNpus() > 0 && !lacksImage {
 			e.position = v.chips.Decision(e.GetId()).Position
 			requests = append(requests, r)
 		}
