@@ -15,11 +15,15 @@ import (
 // historyPage is the longest list of revisions that a runner returns.
 const historyPage = 1000
 
+// Pruned says what a prune removes from a workspace.
+type Pruned struct{ Snapshots, Logs bool }
+
 // Copies erases what visits have left of a workspace on runners.
 type Copies interface {
 	// EraseCopies waits a limited time until the connected runners have erased the copies that are of no more use.
-	// With pruned, that includes all copies on runners that were visited earlier. It never includes a visitor's copy at its home.
-	EraseCopies(ctx context.Context, workspace string, pruned bool)
+	// If anything is pruned, that includes all copies on runners that were visited earlier, unless the home is not connected.
+	// It never includes a visitor's copy at its home.
+	EraseCopies(ctx context.Context, workspace string, pruned Pruned)
 }
 
 // Replicas keeps copies of workspaces for recovery.
@@ -36,15 +40,14 @@ func (s StorageService) pruneEverywhere(ctx context.Context, to Target, req *ske
 	if needsHome && s.Router.Links.Get(home) == nil {
 		return nil, rpcerr.Unreachable(home)
 	}
-	// A copy from before the last move would keep the space in use. The copies on other runners also have logs,
-	// and may send some home before they are erased.
-	s.Copies.EraseCopies(ctx, id, req.GetLogs())
+	// A copy from before the last move would keep the space in use. The copies on other runners also have logs.
+	s.Copies.EraseCopies(ctx, id, Pruned{Logs: req.GetLogs()})
 	res, err := forwardStorage(ctx, to, req, Repeatable, rpc.StorageServiceClient.PruneStorage)
 	if err != nil {
 		return nil, err
 	}
 	if res.Msg.GetRemovedSnapshots() > 0 {
-		s.Copies.EraseCopies(ctx, id, true)
+		s.Copies.EraseCopies(ctx, id, Pruned{Snapshots: true})
 		s.Replicas.RenewReplica(ctx, id)
 	}
 	if home == "" {

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
@@ -40,13 +39,18 @@ type copies struct {
 	waiting int
 	// pruned has the ids of the copies that hold what a prune has removed. The next leader erases them after copyLife.
 	pruned sync.Map
+	// logsPruned has, by workspace id, the workspace's epoch at its last prune of logs. No log of an earlier epoch is copied home.
+	logsPruned sync.Map
 }
 
 // EraseCopies implements routing.Copies.
-func (m *Manager) EraseCopies(ctx context.Context, workspace string, pruned bool) {
+func (m *Manager) EraseCopies(ctx context.Context, workspace string, pruned routing.Pruned) {
 	c, view := m.copies, m.store.Read()
+	if pruned.Logs && hasCopies(view, workspace) {
+		c.logsPruned.Store(workspace, view.Workspace(workspace).GetEpoch())
+	}
 	for _, b := range view.BranchesOfWorkspace(workspace) {
-		if pruned && b.GetCopy() {
+		if pruned != (routing.Pruned{}) && b.GetCopy() {
 			c.pruned.Store(b.GetId(), true)
 		}
 	}
@@ -77,6 +81,10 @@ func copyOn(view state.Reader, ws *raftlogv1.Workspace, runner string) (last *ra
 	return last
 }
 
+func hasCopies(view state.Reader, workspace string) bool {
+	return slices.ContainsFunc(view.BranchesOfWorkspace(workspace), (*raftlogv1.Branch).GetCopy)
+}
+
 // spares reports whether a runner's disk can take so many bytes of copies.
 func spares(l *links.Link, bytes uint64) bool {
 	room := l.Inventory().Room
@@ -91,6 +99,11 @@ func (c *copies) round(ctx context.Context, view state.Reader) bool {
 	for id := range c.pruned.Range {
 		if view.Branch(id.(string)) == nil {
 			c.pruned.Delete(id)
+		}
+	}
+	for id := range c.logsPruned.Range {
+		if !hasCopies(view, id.(string)) {
+			c.logsPruned.Delete(id)
 		}
 	}
 	all := view.VisitCopies()
@@ -112,6 +125,8 @@ func (c *copies) obsolete(view state.Reader, b *raftlogv1.Branch) (drop, last bo
 	case runner == nil || ws.GetRunner() == b.GetRunner() || copyOn(view, ws, b.GetRunner()).GetId() != b.GetId():
 		return true, false
 	case b.GetRunner() == ws.GetVisitHome():
+		return false, false
+	case c.links.Get(recordKeeper(ws)) == nil: // the copy may have the only records of its executions
 		return false, false
 	}
 	later := map[string]bool{}
@@ -136,7 +151,7 @@ func (c *copies) drop(ctx context.Context, workspace string) error {
 			if err := c.collectUsage(ctx, b.GetRunner()); err != nil {
 				return err
 			}
-			if err := c.saveSteps(ctx, b); err != nil {
+			if err := c.saveRecords(ctx, b); err != nil {
 				return err
 			}
 		}
@@ -145,12 +160,4 @@ func (c *copies) drop(ctx context.Context, workspace string) error {
 		}
 	}
 	return nil
-}
-
-func (c *copies) saveSteps(ctx context.Context, b *raftlogv1.Branch) error {
-	l := c.links.Get(b.GetRunner())
-	if l == nil {
-		return rpcerr.Unreachable(b.GetRunner())
-	}
-	return c.steps.copyAll(ctx, l, c.store.Read().Workspace(b.GetWorkspace()))
 }

@@ -46,6 +46,7 @@
 // visit leaves is marked as a copy: it shortens the next visit, and copies.go erases it.
 // A command's image is brought to its runner before that job too, while the command still waits (images.go).
 // The steps of environment changes are not held, and steps.go copies their records home.
+// A runner's last copy is erased with its executions, so the home first gets those that it lacks (copyrecords.go).
 //
 // Any command that starts keeps its workspace on that runner. So an overdue command that needs a move holds the workspace's
 // later ones back (precedence.go), and an idle visit ends before a command that may run for long without chips (homecoming.go).

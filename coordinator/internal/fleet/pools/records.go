@@ -127,7 +127,20 @@ func (r *Executions) Bring(ctx context.Context, home string, ws *raftlogv1.Works
 	return nil
 }
 
+// extent says how much of an execution is copied.
+type extent int
+
+const (
+	recordAndLog extent = iota
+	// recordOnly leaves the execution as a prune of logs would.
+	recordOnly
+)
+
 func copyExecution(ctx context.Context, from, to *links.Link, agent, id string) error {
+	return copyExtent(ctx, from, to, agent, id, recordAndLog)
+}
+
+func copyExtent(ctx context.Context, from, to *links.Link, agent, id string, what extent) error {
 	ctx, reset := context.WithCancel(ctx) // after a failure, so that no partial log is stored
 	defer reset()
 	in, err := from.Pilot.ExportExecution(ctx, connect.NewRequest(&skerryv1.ExportExecutionRequest{Agent: agent, ExecutionId: id}))
@@ -143,8 +156,11 @@ func copyExecution(ctx context.Context, from, to *links.Link, agent, id string) 
 	} else if r.GetRankOf() != nil {
 		return nil // the record of rank 0 has its verdict and output
 	}
+	if what == recordOnly {
+		dropOutput(in.Msg().GetPart().GetRecord())
+	}
 	out := to.Pilot.ImportExecution(ctx)
-	for more := true; more; more = in.Receive() {
+	for more := true; more; more = what == recordAndLog && in.Receive() {
 		if out.Send(&skerryv1.ImportExecutionRequest{Part: in.Msg().GetPart()}) != nil {
 			break // CloseAndReceive has the reason
 		}
@@ -154,4 +170,14 @@ func copyExecution(ctx context.Context, from, to *links.Link, agent, id string) 
 	}
 	_, err = out.CloseAndReceive()
 	return cmp.Or(in.Err(), err)
+}
+
+// dropOutput removes the excerpts of the log from a record.
+func dropOutput(e *skerryv1.Execution) {
+	for _, o := range []*skerryv1.Output{e.GetStdout(), e.GetStderr()} {
+		if o != nil {
+			o.Text = ""
+			o.OmittedBytes = o.GetTotalBytes()
+		}
+	}
 }

@@ -2,7 +2,6 @@ package pools
 
 import (
 	"context"
-	"slices"
 
 	"connectrpc.com/connect"
 
@@ -14,9 +13,6 @@ import (
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-// stepsPage is the longest list of executions that a runner returns.
-const stepsPage = 200
 
 // steps copies the records and logs of environment changes from visited runners to the homes. No home holds a step, so the
 // leader learns of it from the report of its end. What a former leader had not copied follows before the visit's copy is erased.
@@ -81,45 +77,21 @@ func (s *steps) copyIfStep(ctx context.Context, from *links.Link, ws *raftlogv1.
 	if err != nil || !routing.IsStep(res.Msg.GetWorkspace()) {
 		return err
 	}
-	return s.copyHome(ctx, from, ws, id)
+	return s.copyHome(ctx, from, ws, id, recordAndLog)
 }
 
-// copyAll gives the home every step that a workspace's visits have left on a runner.
-func (s *steps) copyAll(ctx context.Context, from *links.Link, ws *raftlogv1.Workspace) error {
-	view := s.store.Read()
-	hasOwnWorkspace := view.WorkspaceNamed(ws.GetAgent(), from.Name) != nil
-	isOther := func(e *skerryv1.Execution) bool {
-		return !routing.IsStep(e.GetWorkspace()) || hasOwnWorkspace && view.WorkspaceWith(e.GetWorkspace()).GetId() != ws.GetId()
-	}
-	at := routing.Target{Link: from, Workspace: &raftlogv1.Workspace{Agent: ws.GetAgent(), Runner: from.Name}}
-	for list := (&skerryv1.ListExecutionsRequest{Limit: stepsPage}); ; {
-		page, err := routing.Forward(ctx, at, list, from.Executions.ListExecutions, routing.Reads)
-		if err != nil {
-			return err
-		}
-		for _, e := range slices.DeleteFunc(page.Msg.GetExecutions(), isOther) {
-			if err := s.copyHome(ctx, from, ws, e.GetId()); err != nil {
-				return err
-			}
-		}
-		list.PageToken = page.Msg.GetNextPageToken()
-		if list.GetPageToken() == "" {
-			return nil
-		}
-	}
-}
-
-func (s *steps) copyHome(ctx context.Context, from *links.Link, ws *raftlogv1.Workspace, id string) error {
-	home := s.links.Get(state.HomeOf(ws))
+// copyHome copies a finished execution to the runner that keeps a workspace's records.
+func (s *steps) copyHome(ctx context.Context, from *links.Link, ws *raftlogv1.Workspace, id string, what extent) error {
+	home := s.links.Get(recordKeeper(ws))
 	if home == nil {
-		return rpcerr.Unreachable(state.HomeOf(ws))
+		return rpcerr.Unreachable(recordKeeper(ws))
 	}
 	unlock, err := s.queue.copying.Lock(ctx, id)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	err = copyExecution(ctx, from, home, ws.GetAgent(), id)
+	err = copyExtent(ctx, from, home, ws.GetAgent(), id, what)
 	if connect.CodeOf(err) == connect.CodeNotFound { // a deletion has erased it
 		return nil
 	}
