@@ -106,7 +106,7 @@ func (s *Service) Import(ctx context.Context, p Portable) error {
 }
 
 // ImportLatest is Import for an environment that continues the copy here, as after a handover.
-// It also forgets the revisions that the other runner has removed.
+// A revision that the other runner has removed loses its pin. It is removed here only if this runner would not keep it either.
 func (s *Service) ImportLatest(ctx context.Context, p Portable) error {
 	if err := s.Import(ctx, p); err != nil {
 		return err
@@ -117,19 +117,26 @@ func (s *Service) ImportLatest(ctx context.Context, p Portable) error {
 	if err != nil {
 		return err
 	}
-	var removed []string
-	for _, rev := range here {
+	missing := map[string]bool{}
+	for i := range here {
+		rev := &here[i]
 		// A revision that the other runner never had belongs to a branch: its number is unused there, or another's.
 		wasKnown := rev.Number <= p.Environment.Revisions
 		numberInUse := slices.ContainsFunc(p.Revisions, func(r Revision) bool { return r.Number == rev.Number })
-		if wasKnown && !numberInUse && rev.State != Building {
-			removed = append(removed, rev.ID)
+		missing[rev.ID] = wasKnown && !numberInUse && rev.State != Building
+		if missing[rev.ID] && rev.Pinned {
+			rev.Pinned = false
+			if err := s.records.Save(ctx, nil, rev); err != nil {
+				return err
+			}
 		}
 	}
-	if len(removed) == 0 {
+	expired := s.sort(p.Environment, here, nil, map[string]*Revision{})
+	expired = slices.DeleteFunc(expired, func(id string) bool { return !missing[id] })
+	if len(expired) == 0 {
 		return nil
 	}
-	return s.records.DeleteRevisions(ctx, removed)
+	return s.records.DeleteRevisions(ctx, expired)
 }
 
 // importShowing unpacks only the revision shown.

@@ -48,6 +48,7 @@ type settingsReporter struct {
 	of     *settings
 	madeAt time.Time
 	last   *skerryv1.SettingsReport
+	tools  toolHistory
 }
 
 // report returns a report that is at most maxAge old. The caller must not change it.
@@ -57,7 +58,9 @@ func (r *settingsReporter) report(maxAge time.Duration) *skerryv1.SettingsReport
 	if s := r.daemon.settings.Load(); s != r.of || time.Since(r.madeAt) >= maxAge {
 		r.of = s
 		r.madeAt = time.Now()
-		r.last = s.settingsReport(r.daemon.hostFacts())
+		facts := r.daemon.hostFacts()
+		facts.toolURLs = r.tools.add(facts.toolURLs)
+		r.last = s.settingsReport(facts)
 	}
 	return r.last
 }

@@ -16,6 +16,22 @@ import (
 
 var versionedPython = lazyre.New(`^python\d+\.\d+`)
 
+// toolHistory has the URLs that the host's tools have been configured with since the daemon's start.
+// A package manager reads its configuration once, so it may still use an earlier one.
+type toolHistory struct {
+	current, all []string
+}
+
+// add takes the current URLs, and returns those followed by the ones that they have replaced.
+func (h *toolHistory) add(urls []string) []string {
+	if !slices.Equal(urls, h.current) {
+		replaced := slices.DeleteFunc(slices.Clone(h.all), func(old string) bool { return slices.Contains(urls, old) })
+		h.current = urls
+		h.all = slices.Concat(urls, replaced)
+	}
+	return h.all
+}
+
 // addPackageSources adds what decides an environment's packages besides the values of the keys.
 func (c Config) addPackageSources(digests map[string]string, host hostFacts) {
 	e := c.Environments

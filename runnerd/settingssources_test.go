@@ -131,3 +131,12 @@ func TestAProxyOnTheHostIsOneOfItsOwnServers(t *testing.T) {
 		})
 	}
 }
+
+func TestAReplacedMirrorCountsUntilTheDaemonRestarts(t *testing.T) {
+	var tools toolHistory
+	for _, step := range [][2]string{{"one", "one"}, {"one", "one"}, {"two", "two one"}, {"", "two one"}, {"one", "one two"}} {
+		if got := strings.Join(tools.add(strings.Fields(step[0])), " "); got != step[1] {
+			t.Errorf("after %q: got %q, want %q", step[0], got, step[1])
+		}
+	}
+}

@@ -73,7 +73,6 @@ var awayTests = []string{
 	"e2e/recovery TestI11ChainSurvivesItsEnvironmentsAndItsRunner",
 	"e2e/recovery TestI11RecipeSurvivesItsEnvironmentAndItsRunner",
 	"e2e/recovery TestI11RecipesAfterABackupIsRestored",
-	"e2e/recovery TestI2ARerunThatHasNotStartedSurvivesKill9",
 	"e2e/recovery TestI2RecipesAndRerunsSurviveKill9",
 	"e2e/recovery TestI2RerunFromTheSourcesSurvivesKill9",
 	"e2e/recovery TestRecipeKeepsItsImageThroughADrain",

@@ -176,6 +176,52 @@ func TestASnapshotThatExpiredAtHomeIsGoneOnAVisit(t *testing.T) {
 	s.awaitFreed("r2")
 }
 
+func TestABranchOnTheVisitedRunnerDoesNotShortenTheHistory(t *testing.T) {
+	s := newSite(t, "", chips(0, ""), chips(1, "")+"store: {keep_snapshots: 1000, min_snapshots: 2, collect_every: 100ms}\n")
+	m, _ := s.agentWithToken("ann", "r2")
+	ann := pruner{Mover: m, t: t}
+	for i := range 6 {
+		ann.Write(t, "f", fmt.Sprint(i))
+	}
+	s.MustReassign(s.workspace(m).Id, "r1", false)
+	s.awaitHome(m)
+	ann.Sh(t, "true")
+	s.RestartAfter("r2", "sed -i 's/keep_snapshots: 1000/keep_snapshots: 2/' r2.yaml")
+	before := len(ann.history())
+
+	job := s.stay(m)
+	// Another workspace shows that r2 has collected garbage since the arrival.
+	witness := pruner{Mover: s.agentOn("bob", "r2"), t: t}
+	for i := range 3 {
+		witness.Write(t, "f", fmt.Sprint(i))
+	}
+	s.Eventually("r2 has shortened its own workspace's history", func() bool { return len(witness.history()) == 2 })
+	s.endVisit(m, job)
+	if after := len(ann.history()); after < before {
+		t.Errorf("%d of %d snapshots are left", after, before)
+	}
+}
+
+func TestTheHomeKeepsRevisionsThatTheVisitedRunnerWouldNot(t *testing.T) {
+	s := newSite(t, "", chips(0, "")+"environments: {offline: true}\n", chips(1, "")+"environments: {offline: true, keep_revisions: 1}\n")
+	mover, ann := s.agentOn("ann", "r1"), s.Keeper("ann")
+	env := ann.MakeEnvironment(t)
+	ann.Wheel(env, "", "first", "1.0")
+	ann.Wheel(env, "", "second", "1.0")
+	count := func() int {
+		return len(devtest.Succeed(t, ann.Env.ListRevisions, &skerryv1.ListRevisionsRequest{EnvironmentId: env}).Revisions)
+	}
+	before := count()
+
+	job := s.stay(mover)
+	s.RestartAfter("r2", "true") // each start removes old revisions
+	s.Eventually("r2 has removed a revision", func() bool { return count() < before })
+	s.endVisit(mover, job)
+	if after := count(); after != before {
+		t.Errorf("%d of %d revisions are left", after, before)
+	}
+}
+
 func TestAPruneOfLogsDuringAVisitReachesTheHome(t *testing.T) {
 	s := newSite(t, "", chips(0, ""), chips(1, ""))
 	ann := s.pruner()

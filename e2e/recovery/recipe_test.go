@@ -140,6 +140,8 @@ func TestI2RecipesAndRerunsSurviveKill9(t *testing.T) {
 }
 
 // The coordinator dies while the fork's files are still being copied.
+//
+//skerry:test exempt=away: it must kill the coordinator before the rerun has ended, and the condition delays its calls
 func TestI2ARerunThatHasNotStartedSurvivesKill9(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApartWith(t, "", "", "one", "two")

@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -232,16 +233,20 @@ func (k *Keeper) collect(ctx context.Context, tight bool) bool {
 }
 
 // snapshotsToKeep gives a visiting workspace its home runner's number, because it returns there with the history that remains.
+// A visitor's branches keep all of theirs: they share commits with it, and a cut applies to every history that has the commit.
 func (k *Keeper) snapshotsToKeep(ctx context.Context, head string, own int) int {
 	const all = 0
-	home, err := homelimits.Read(ctx, k.record, head)
+	workspace, _, isBranch := strings.Cut(head, "@")
+	home, err := homelimits.Read(ctx, k.record, workspace)
 	switch {
 	case err != nil:
 		return all
-	case home != nil:
-		return int(home.GetKeepSnapshots())
+	case home == nil:
+		return own
+	case isBranch:
+		return all
 	}
-	return own
+	return int(home.GetKeepSnapshots())
 }
 
 func (k *Keeper) scrubLoop(ctx context.Context) {

@@ -23,6 +23,10 @@ const (
 // With it, ListRevisions names the home's instances that mount another revision.
 const HeadHeader = "Skerry-Environment-Head"
 
+// alsoObservedByChanges can differ during a visit, if the home can never run its commands.
+var alsoObservedByChanges = []string{"environments.python", "environments.r", "environments.keep_revisions", "environments.per_agent",
+	"environments.limits.bytes", "environments.limits.entries"}
+
 // ChangeObstacle says why a visited runner may give an environment other packages than the home would, and
 // which key removes the difference. It returns "" if it gives the same. The report of an older runner is nil.
 func ChangeObstacle(home string, atHome, there *skerryv1.SettingsReport) (obstacle, remedy string) {
@@ -40,7 +44,7 @@ func ChangeObstacle(home string, atHome, there *skerryv1.SettingsReport) (obstac
 		case strings.HasPrefix(key, OwnKey(SourcesKey, "")):
 			// An address that only one of the hosts has leads to the same server from both.
 			otherSources = otherSources || bothDiffer(a, b, key)
-		case strings.HasPrefix(key, ChangePrefix), key == "environments.python", key == "environments.r":
+		case strings.HasPrefix(key, ChangePrefix), slices.Contains(alsoObservedByChanges, key):
 			unequal = append(unequal, strings.TrimPrefix(key, ChangePrefix))
 		}
 	}

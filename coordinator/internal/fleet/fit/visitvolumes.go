@@ -28,7 +28,7 @@ func AmbiguousVolumes(able, others []*Host, w *Work) Rejection {
 		return Rejection{}
 	}
 	if w.Nodes > 1 {
-		return ambiguousForGang(able, w)
+		return ambiguousForGang(slices.Concat(able, others), w)
 	}
 	first := able[0]
 	for i, other := range slices.Concat(able, others) {
@@ -45,16 +45,17 @@ func AmbiguousVolumes(able, others []*Host, w *Work) Rejection {
 
 // ambiguousForGang allows a disk on each node, because a gang uses several runners anyway. But if a volume is shared,
 // the first rank must not get another disk instead.
-func ambiguousForGang(able []*Host, w *Work) Rejection {
+func ambiguousForGang(holders []*Host, w *Work) Rejection {
+	holders = slices.DeleteFunc(holders, func(h *Host) bool { return hasLabels.fails(h, w) })
 	for _, name := range w.Command.Volumes {
 		command := visit.Command{Volumes: []string{name}}
-		at := slices.IndexFunc(able, func(h *Host) bool { return visit.IsShared(h.Scheduling.GetSettings(), name) })
+		at := slices.IndexFunc(holders, func(h *Host) bool { return visit.IsShared(h.Scheduling.GetSettings(), name) })
 		if at < 0 {
 			continue
 		}
-		for _, h := range able {
-			if command.LeavesShared(able[at].Scheduling.GetSettings(), h.Scheduling.GetSettings()) != "" {
-				return Rejection{h.Name, Unlike, visit.OtherVolume(name, able[at].Name) + "; or select the runners of one storage by a label"}
+		for _, h := range holders {
+			if command.LeavesShared(holders[at].Scheduling.GetSettings(), h.Scheduling.GetSettings()) != "" {
+				return Rejection{h.Name, Unlike, visit.OtherVolume(name, holders[at].Name) + "; or select the runners of one storage by a label"}
 			}
 		}
 	}

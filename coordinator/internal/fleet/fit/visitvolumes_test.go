@@ -64,8 +64,10 @@ func TestAGangGetsEitherASharedVolumeOrADiskOnEachNode(t *testing.T) {
 		held := &skerryv1.Held{Volumes: []string{"v"}, Nodes: 2}
 		w := WorkOf(held, nil)
 		w.Command = CommandOf(held)
-		if why := AmbiguousVolumes(able, nil, w).Message; strings.Contains(why, "volumes.v.shared_id") != isAmbiguous {
-			t.Errorf("%s: got %q", storages, why)
+		for up := 1; up <= len(able); up++ { // the others are down, or lack the chips
+			if why := AmbiguousVolumes(able[:up], able[up:], w).Message; strings.Contains(why, "volumes.v.shared_id") != isAmbiguous {
+				t.Errorf("%s with %d able: got %q", storages, up, why)
+			}
 		}
 	}
 }
