@@ -111,7 +111,7 @@ func (d *dispatcher) supply(ctx, wanted context.Context, e *entry, ws *raftlogv1
 	err = d.router.SupplyImage(auth.WithIdentity(wanted, caller), ws, image, d.finder.terms(caller, ws, e.Held, nil))
 	switch {
 	case wanted.Err() != nil:
-		return nil
+		return nil //nolint:nilerr // the command no longer waits for the image
 	case err == nil:
 		d.queue.mu.update(func() { supply.arrived = time.Now() })
 		return nil
