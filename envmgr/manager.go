@@ -79,6 +79,8 @@ type Config struct {
 	MaxEnvironments, MaxQueue int
 	// KeepRevisions of each environment beside the head and pinned ones.
 	KeepRevisions int
+	// KeepRevisionsOf returns the agents for which another number applies; may be nil.
+	KeepRevisionsOf func(context.Context) (map[string]int, error)
 	// NewID makes the id of an environment ("env") or a revision ("rev").
 	NewID func(kind string) string
 	// Now is the clock; nil: time.Now.

@@ -131,7 +131,11 @@ func (s *Service) ImportLatest(ctx context.Context, p Portable) error {
 			}
 		}
 	}
-	expired := s.sort(p.Environment, here, nil, map[string]*Revision{})
+	toKeep, err := s.revisionsToKeep(ctx)
+	if err != nil {
+		return err
+	}
+	expired := sortRevisions(p.Environment, here, toKeep(p.Environment), nil, map[string]*Revision{})
 	expired = slices.DeleteFunc(expired, func(id string) bool { return !missing[id] })
 	if len(expired) == 0 {
 		return nil

@@ -99,6 +99,10 @@ func (s *Service) trim(ctx context.Context) (map[string]*Revision, error) {
 			}
 		}
 	}
+	toKeep, err := s.revisionsToKeep(ctx)
+	if err != nil {
+		return nil, err
+	}
 	keep := map[string]*Revision{}
 	var drop []string
 	for _, e := range all {
@@ -106,7 +110,7 @@ func (s *Service) trim(ctx context.Context) (map[string]*Revision, error) {
 		if err != nil {
 			return nil, err
 		}
-		drop = append(drop, s.sort(e, revs, needed, keep)...)
+		drop = append(drop, sortRevisions(e, revs, toKeep(e), needed, keep)...)
 	}
 	if s.cfg.Kept != nil {
 		err = s.cfg.Kept(wheels)
@@ -117,15 +121,29 @@ func (s *Service) trim(ctx context.Context) (map[string]*Revision, error) {
 	return keep, err
 }
 
-// sort adds the revisions of an environment to those to keep, and gives the ids
+// revisionsToKeep returns how many revisions an environment keeps beside its head and pinned ones.
+func (s *Service) revisionsToKeep(ctx context.Context) (toKeep func(Environment) int, err error) {
+	var others map[string]int
+	if s.cfg.KeepRevisionsOf != nil {
+		others, err = s.cfg.KeepRevisionsOf(ctx)
+	}
+	return func(e Environment) int {
+		if n, found := others[e.Agent]; found && !e.Shared {
+			return n
+		}
+		return s.cfg.KeepRevisions
+	}, err
+}
+
+// sortRevisions adds the revisions of an environment to those to keep, and gives the ids
 // of the others. needed are used by changes under way.
-func (s *Service) sort(e Environment, revs []Revision, needed map[string]bool, keep map[string]*Revision) (drop []string) {
+func sortRevisions(e Environment, revs []Revision, most int, needed map[string]bool, keep map[string]*Revision) (drop []string) {
 	old := 0
 	for i, r := range slices.Backward(revs) {
 		switch {
 		case r.ID == e.Head || needed[r.ID]:
 			keep[r.ID] = nil
-		case !r.Pinned && old >= s.cfg.KeepRevisions:
+		case !r.Pinned && old >= most:
 			drop = append(drop, r.ID)
 		default:
 			if !r.Pinned {

@@ -26,7 +26,7 @@ var keyClasses = classify(map[keyClass][]string{
 		"limits.memory", "limits.processes", "limits.cpus", "limits.threads_hint", "limits.open_files", "limits.file_bytes",
 		"limits.tmp_bytes", "limits.shm_bytes", "limits.log_head", "limits.log_tail",
 		// These travel with the workspace.
-		"limits.upload_bytes", "limits.workspace_bytes", "limits.workspace_entries", "store.keep_snapshots",
+		"limits.upload_bytes", "limits.workspace_bytes", "limits.workspace_entries", "store.keep_snapshots", "environments.keep_revisions",
 	},
 	mustEqual: {
 		"agent_uids.first", "agent_uids.count", "projects.NAME.user", "projects.NAME.group", "projects.NAME.groups",
@@ -41,7 +41,7 @@ var keyClasses = classify(map[keyClass][]string{
 		"sandbox.read_only", "sandbox.deny_ptrace", "sandbox.no_cgroups",
 		"sandbox.images", "images.allow", "images.emulate", "images.max_bytes", "images.max_entries",
 		// The visited runner stores a workspace's environments, and commands use their interpreters.
-		"environments.enabled", "environments.python", "environments.r", "environments.per_agent", "environments.keep_revisions",
+		"environments.enabled", "environments.python", "environments.r", "environments.per_agent",
 		"environments.limits.bytes", "environments.limits.entries",
 		"npu.ascend.driver", "npu.ascend.toolkit", "npu.ascend.mounts", "npu.ascend.set_env", "npu.ascend.renumber_nodes",
 		"npu.nvidia.libraries", "npu.nvidia.mounts", "npu.cdi.ignore_hooks", "npu.workloads", "npu.assets", "npu.shared_id",

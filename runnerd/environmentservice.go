@@ -8,8 +8,10 @@ import (
 	"skerry.internal/envmgr/conda"
 	"skerry.internal/envmgr/pip"
 	"skerry.internal/envmgr/rlang"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/environment"
 	"skerry.internal/runnerd/internal/environment/programs"
+	"skerry.internal/runnerd/internal/files/homelimits"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -35,8 +37,30 @@ func (d *Daemon) startEnvironments(ctx context.Context) error {
 		managers = e.managers(d.cfg.Sandbox.ReadOnly, uv, condaTool)
 	}
 	return d.environment.Start(ctx, environment.Config{
-		Service: envmgr.Config{Managers: managers, MaxEnvironments: e.PerAgent, MaxQueue: e.Queue, KeepRevisions: e.KeepRevisions},
+		Service: envmgr.Config{Managers: managers, MaxEnvironments: e.PerAgent, MaxQueue: e.Queue, KeepRevisions: e.KeepRevisions, KeepRevisionsOf: d.revisionsOfVisitors},
 		Proxy:   proxy.URL, NoProxy: strings.Join(proxy.NoProxy, ",")})
+}
+
+// revisionsOfVisitors returns the keep_revisions of each visiting agent's home.
+func (d *Daemon) revisionsOfVisitors(ctx context.Context) (map[string]int, error) {
+	all, err := d.disk.Journal.Workspaces(ctx)
+	if err != nil {
+		return nil, err
+	}
+	keep := map[string]int{}
+	for _, w := range all {
+		if w.State == skerryv1.WorkspaceFenced {
+			continue
+		}
+		home, err := homelimits.Read(ctx, d.disk.Journal, w.ID)
+		if err != nil {
+			return nil, err
+		}
+		if home != nil && home.KeepRevisions != nil {
+			keep[w.Agent] = int(home.GetKeepRevisions())
+		}
+	}
+	return keep, nil
 }
 
 // managers are those that this host is configured for, in the order in which

@@ -82,7 +82,7 @@ func (c Config) settingsReport(host hostFacts) *skerryv1.SettingsReport {
 	l := c.Limits
 	return &skerryv1.SettingsReport{Command: c.commandSettings(host), Maximums: c.commandMaximums(host), Content: c.contentDigests(host),
 		Workspace: &skerryv1.WorkspaceLimits{UploadBytes: int64(l.UploadBytes), WorkspaceBytes: int64(l.WorkspaceBytes),
-			WorkspaceEntries: int64(l.WorkspaceEntries), KeepSnapshots: int64(c.Store.KeepSnapshots)}}
+			WorkspaceEntries: int64(l.WorkspaceEntries), KeepSnapshots: int64(c.Store.KeepSnapshots), KeepRevisions: new(int64(c.Environments.KeepRevisions))}}
 }
 
 func (c Config) commandSettings(host hostFacts) *skerryv1.CommandSettings {

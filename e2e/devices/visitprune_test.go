@@ -202,7 +202,7 @@ func TestABranchOnTheVisitedRunnerDoesNotShortenTheHistory(t *testing.T) {
 	}
 }
 
-func TestTheHomeKeepsRevisionsThatTheVisitedRunnerWouldNot(t *testing.T) {
+func TestAVisitorKeepsAsManyRevisionsAsItsHomeWould(t *testing.T) {
 	s := newSite(t, "", chips(0, "")+"environments: {offline: true}\n", chips(1, "")+"environments: {offline: true, keep_revisions: 1}\n")
 	mover, ann := s.agentOn("ann", "r1"), s.Keeper("ann")
 	env := ann.MakeEnvironment(t)
@@ -215,7 +215,9 @@ func TestTheHomeKeepsRevisionsThatTheVisitedRunnerWouldNot(t *testing.T) {
 
 	job := s.stay(mover)
 	s.RestartAfter("r2", "true") // each start removes old revisions
-	s.Eventually("r2 has removed a revision", func() bool { return count() < before })
+	if during := count(); during != before {
+		t.Errorf("%d of %d revisions are left on r2", during, before)
+	}
 	s.endVisit(mover, job)
 	if after := count(); after != before {
 		t.Errorf("%d of %d revisions are left", after, before)

@@ -85,7 +85,7 @@ func TestStepsGoHomeBeforeTheirCopyIsErased(t *testing.T) {
 
 //skerry:test slow
 func TestAVisitedRunnerKeepsOutputUntilTheHomeHasIt(t *testing.T) {
-	s := newSite(t, "", chips(0, ""), chips(1, "")+"keep_executions: 1\n")
+	s := newSite(t, "", chips(0, ""), chips(1, "")+"keep_executions: 1\nkeep_logs: 1s\n")
 	ann, bob := s.agentOn("ann", "r1"), s.agentOn("bob", "r2")
 	job := ann.Start(t, "echo result; sleep 600", onChips(1))
 	s.awaitState(ann, job.Id, skerryv1.StateRunning)

@@ -20,6 +20,9 @@ const retentionInterval = 10 * time.Minute
 // maxAwaited limits the logs that are kept beyond keepMost, because the runner that held their execution has not fetched them.
 const maxAwaited = 1000
 
+// awaitedFor is how long such a log is kept at least, whatever this runner's own retention is.
+const awaitedFor = 30 * 24 * time.Hour
+
 // erasePage is how many records are read or deleted in one step.
 const erasePage = 500
 
@@ -44,6 +47,7 @@ func (r *Retention) retain() {
 		return
 	}
 	oldest := r.now().Add(-r.keepFor)
+	oldestAwaited := r.now().Add(-max(r.keepFor, awaitedFor))
 	kept, awaited := 0, 0
 	var gone []string
 	for i := len(entries) - 1; i >= 0; i-- {
@@ -56,7 +60,7 @@ func (r *Retention) retain() {
 			kept++
 			continue
 		}
-		if awaited < maxAwaited && id.Time().After(oldest) && r.isAwaited(name) {
+		if awaited < maxAwaited && id.Time().After(oldestAwaited) && r.isAwaited(name) {
 			awaited++
 			continue
 		}

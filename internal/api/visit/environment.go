@@ -24,7 +24,7 @@ const (
 const HeadHeader = "Skerry-Environment-Head"
 
 // alsoObservedByChanges can differ during a visit, if the home can never run its commands.
-var alsoObservedByChanges = []string{"environments.python", "environments.r", "environments.keep_revisions", "environments.per_agent",
+var alsoObservedByChanges = []string{"environments.python", "environments.r", "environments.per_agent",
 	"environments.limits.bytes", "environments.limits.entries"}
 
 // ChangeObstacle says why a visited runner may give an environment other packages than the home would, and

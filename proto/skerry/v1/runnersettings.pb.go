@@ -458,8 +458,10 @@ type WorkspaceLimits struct {
 	WorkspaceBytes   int64                  `protobuf:"varint,2,opt,name=workspace_bytes,json=workspaceBytes,proto3" json:"workspace_bytes,omitempty"`
 	WorkspaceEntries int64                  `protobuf:"varint,3,opt,name=workspace_entries,json=workspaceEntries,proto3" json:"workspace_entries,omitempty"`
 	KeepSnapshots    int64                  `protobuf:"varint,4,opt,name=keep_snapshots,json=keepSnapshots,proto3" json:"keep_snapshots,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Of each environment. Unset: the visited runner's own number applies.
+	KeepRevisions *int64 `protobuf:"varint,5,opt,name=keep_revisions,json=keepRevisions,proto3,oneof" json:"keep_revisions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WorkspaceLimits) Reset() {
@@ -516,6 +518,13 @@ func (x *WorkspaceLimits) GetWorkspaceEntries() int64 {
 func (x *WorkspaceLimits) GetKeepSnapshots() int64 {
 	if x != nil {
 		return x.KeepSnapshots
+	}
+	return 0
+}
+
+func (x *WorkspaceLimits) GetKeepRevisions() int64 {
+	if x != nil && x.KeepRevisions != nil {
+		return *x.KeepRevisions
 	}
 	return 0
 }
@@ -647,12 +656,14 @@ const file_skerry_v1_runnersettings_proto_rawDesc = "" +
 	"\n" +
 	"disk_limit\x18\t \x01(\x03R\tdiskLimit\x12'\n" +
 	"\x0fmax_connections\x18\n" +
-	" \x01(\x03R\x0emaxConnections\"\xb1\x01\n" +
+	" \x01(\x03R\x0emaxConnections\"\xf0\x01\n" +
 	"\x0fWorkspaceLimits\x12!\n" +
 	"\fupload_bytes\x18\x01 \x01(\x03R\vuploadBytes\x12'\n" +
 	"\x0fworkspace_bytes\x18\x02 \x01(\x03R\x0eworkspaceBytes\x12+\n" +
 	"\x11workspace_entries\x18\x03 \x01(\x03R\x10workspaceEntries\x12%\n" +
-	"\x0ekeep_snapshots\x18\x04 \x01(\x03R\rkeepSnapshots\"\xf0\x01\n" +
+	"\x0ekeep_snapshots\x18\x04 \x01(\x03R\rkeepSnapshots\x12*\n" +
+	"\x0ekeep_revisions\x18\x05 \x01(\x03H\x00R\rkeepRevisions\x88\x01\x01B\x11\n" +
+	"\x0f_keep_revisions\"\xf0\x01\n" +
 	"\tHomeTerms\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.skerry.v1.CommandSettingsR\bsettings\x12;\n" +
@@ -712,6 +723,7 @@ func file_skerry_v1_runnersettings_proto_init() {
 	if File_skerry_v1_runnersettings_proto != nil {
 		return
 	}
+	file_skerry_v1_runnersettings_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
