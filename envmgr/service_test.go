@@ -323,3 +323,26 @@ func TestShipments(t *testing.T) {
 		t.Errorf("%+v %v", e, err)
 	}
 }
+
+func TestABranchKeepsAllItsRevisions(t *testing.T) {
+	visitors := map[string]int{owner.Agent: 10}
+	b := newBed(t, func(c *Config) {
+		c.KeepRevisionsOf = func(context.Context) (map[string]int, error) { return visitors, nil }
+	})
+	env := b.made("one")
+	for _, p := range []string{"a", "b", "c", "d"} {
+		b.ended(b.install(env.ID, p))
+	}
+	if err := b.Retire(t.Context(), owner.Agent, "ws@1"); err != nil {
+		t.Fatal(err)
+	}
+	b.edit.Lock()
+	visitors = nil
+	b.edit.Unlock()
+	if err := b.Collect(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := b.records.Revisions(t.Context(), env.ID); err != nil || len(left) != 5 {
+		t.Errorf("%d of 5 revisions are left: %v", len(left), err)
+	}
+}

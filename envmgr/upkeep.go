@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 )
@@ -128,6 +129,9 @@ func (s *Service) revisionsToKeep(ctx context.Context) (toKeep func(Environment)
 		others, err = s.cfg.KeepRevisionsOf(ctx)
 	}
 	return func(e Environment) int {
+		if e.Branch != "" { // it gets no new revisions, and may have the only copy of some
+			return math.MaxInt
+		}
 		if n, found := others[e.Agent]; found && !e.Shared {
 			return n
 		}

@@ -36,7 +36,7 @@ func TestTheHomePullsTheImageOfAVisitingCommand(t *testing.T) {
 	registries := newTwoRegistries(t)
 	s := newSite(t, "", chips(1, "")+registries.home.Config(), chips(1, "")+registries.visitedConfig())
 	ann, token := s.agentWithToken("ann", "r1")
-	release := s.hold("r1", 1)
+	s.hold("r1", 1)
 	first := registries.push(t, "first:1")
 	s.wantRun(ann, ann.Start(t, printOrigin, &skerryv1.RunOptions{Npu: 1, Image: first}), "r2", "r1 first:1\n")
 
@@ -53,13 +53,7 @@ func TestTheHomePullsTheImageOfAVisitingCommand(t *testing.T) {
 
 	// The visited runner's registry is no substitute for the home's.
 	registries.visited.Push(t, "missing:1", imagetest.Bash(t))
-	missing := ann.Start(t, "true", &skerryv1.RunOptions{Image: registries.home.Host + "/missing:1", Concurrent: new(true), Background: true})
-	s.awaitReason(ann, missing.Id, "does not have the image")
-	s.Cancel(ann.Client, job.Id)
-	release()
-	if e := ann.Wait(t, missing.Id); e.State == skerryv1.StateCompleted {
-		t.Errorf("a tag that the home's registry lacks has run: %v", e)
-	}
+	s.wantRefusal(ann, &skerryv1.RunOptions{Image: registries.home.Host + "/missing:1", Concurrent: new(true), Background: true}, "does not have the image")
 }
 
 //skerry:test slow exempt=cold: it gives each runner its own registry
@@ -106,4 +100,19 @@ func TestTheHomesPullDelaysOnlyItsOwnCommand(t *testing.T) {
 	if e := ann.Wait(t, failed.Id); !strings.Contains(e.GetVerdict().GetDetail(), "does not have the image") {
 		t.Errorf("the command did not end with the pull's error: %v", e)
 	}
+}
+
+//skerry:test slow exempt=cold: it gives each runner its own registry
+func TestAVisitorGetsTheAnswerOfItsHomesRegistry(t *testing.T) {
+	registries := newTwoRegistries(t)
+	s := newSite(t, "", chips(1, "")+registries.home.Config(), chips(1, "")+registries.visitedConfig())
+	ann := s.agentOn("ann", "r1")
+	s.hold("r1", 1)
+	withImage := func(tag string) *skerryv1.RunOptions {
+		return &skerryv1.RunOptions{Npu: 1, Image: registries.home.Host + "/" + tag, Background: true}
+	}
+	s.wantRefusal(ann, withImage("missing:1"), "does not have the image")
+
+	registries.home.Stop()
+	s.awaitReason(ann, ann.Start(t, "true", withImage("down:1")).Id, "image: retrying, because")
 }

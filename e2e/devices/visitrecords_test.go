@@ -102,6 +102,13 @@ func TestALogOutlivesItsHomeAndTheCopyOfItsVisit(t *testing.T) {
 	}
 }
 
+func TestAVisitsCommandIsListedAfterTheRemovalOfItsHome(t *testing.T) {
+	s := leaveResultBehind(t)
+	s.removeHome()
+	s.wantLog()
+	s.wantListed()
+}
+
 //skerry:test exempt=restarted: it keeps a runner down
 func TestACopyKeepsItsLogsWhileTheHomeIsDown(t *testing.T) {
 	s := leaveResultBehind(t)

@@ -24,8 +24,12 @@ func (s imageSupply) WatchImages(ctx context.Context, req *connect.Request[skerr
 }
 
 // GetImageRevision implements ImageSupplyService.
-func (s imageSupply) GetImageRevision(context.Context, *connect.Request[skerryv1.GetImageRevisionRequest]) (*connect.Response[skerryv1.GetImageRevisionResponse], error) {
-	return connect.NewResponse(&skerryv1.GetImageRevisionResponse{Revision: s.inventory.Feed().Revision()}), nil
+func (s imageSupply) GetImageRevision(_ context.Context, req *connect.Request[skerryv1.GetImageRevisionRequest]) (*connect.Response[skerryv1.GetImageRevisionResponse], error) {
+	out := &skerryv1.GetImageRevisionResponse{Revision: s.inventory.Feed().Revision()}
+	if reference := req.Msg.GetReference(); reference != "" && s.images != nil {
+		out.PullWaitsFor = s.images.WaitingFor(reference)
+	}
+	return connect.NewResponse(out), nil
 }
 
 // ResolveImage implements ImageSupplyService.

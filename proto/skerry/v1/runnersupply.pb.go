@@ -545,7 +545,9 @@ func (x *WatchImagesResponse) GetRevision() uint64 {
 }
 
 type GetImageRevisionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If set, the response says why the pull of this image waits.
+	Reference     string `protobuf:"bytes,1,opt,name=reference,proto3" json:"reference,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -580,9 +582,18 @@ func (*GetImageRevisionRequest) Descriptor() ([]byte, []int) {
 	return file_skerry_v1_runnersupply_proto_rawDescGZIP(), []int{7}
 }
 
+func (x *GetImageRevisionRequest) GetReference() string {
+	if x != nil {
+		return x.Reference
+	}
+	return ""
+}
+
 type GetImageRevisionResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Revision uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
+	// Empty unless a pull of the reference waits for its registry.
+	PullWaitsFor  string `protobuf:"bytes,2,opt,name=pull_waits_for,json=pullWaitsFor,proto3" json:"pull_waits_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -622,6 +633,13 @@ func (x *GetImageRevisionResponse) GetRevision() uint64 {
 		return x.Revision
 	}
 	return 0
+}
+
+func (x *GetImageRevisionResponse) GetPullWaitsFor() string {
+	if x != nil {
+		return x.PullWaitsFor
+	}
+	return ""
 }
 
 type ResolveImageRequest struct {
@@ -1198,10 +1216,12 @@ const file_skerry_v1_runnersupply_proto_rawDesc = "" +
 	"\x06images\x18\x01 \x03(\v2\x17.skerry.v1.IndexedImageR\x06images\x120\n" +
 	"\ademands\x18\x02 \x03(\v2\x16.skerry.v1.ImageDemandR\ademands\x12.\n" +
 	"\x06access\x18\x03 \x01(\v2\x16.skerry.v1.ImageAccessR\x06access\x12\x1a\n" +
-	"\brevision\x18\x04 \x01(\x04R\brevision\"\x19\n" +
-	"\x17GetImageRevisionRequest\"6\n" +
+	"\brevision\x18\x04 \x01(\x04R\brevision\"7\n" +
+	"\x17GetImageRevisionRequest\x12\x1c\n" +
+	"\treference\x18\x01 \x01(\tR\treference\"\\\n" +
 	"\x18GetImageRevisionResponse\x12\x1a\n" +
-	"\brevision\x18\x01 \x01(\x04R\brevision\"_\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\x12$\n" +
+	"\x0epull_waits_for\x18\x02 \x01(\tR\fpullWaitsFor\"_\n" +
 	"\x13ResolveImageRequest\x12\x1c\n" +
 	"\treference\x18\x01 \x01(\tR\treference\x12*\n" +
 	"\rarchitectures\x18< \x03(\tB\x04\xea\x84\x1c\x00R\rarchitectures\"\xb9\x01\n" +

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -53,8 +54,18 @@ func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, pat
 	return refusal
 }
 
-// FollowsWorkspace reports whether a refusal is caused by a workspace's files or environments, so that every runner would repeat it.
+// HomePullError is the failure of the pull that a home makes for a visiting command.
+type HomePullError struct{ Err error }
+
+func (e HomePullError) Error() string { return e.Err.Error() }
+func (e HomePullError) Unwrap() error { return e.Err }
+
+// FollowsWorkspace reports whether a refusal is caused by a workspace's files or environments, or by its home's pull,
+// so that every runner would repeat it.
 func FollowsWorkspace(refusal error) bool {
+	if _, atHome := errors.AsType[HomePullError](refusal); atHome {
+		return true
+	}
 	p := problem.Of(refusal)
 	field := strings.TrimPrefix(p.GetField(), "options.")
 	aboutContent := field == "environmentId" || strings.HasPrefix(field, "configPath")

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -138,12 +139,21 @@ func (c *Router) formerWorkspaces(view state.Reader, agent string) []*raftlogv1.
 	var out []*raftlogv1.Workspace
 	seen := map[string]bool{}
 	for _, b := range view.BranchesOfAgent(agent) {
-		if !b.GetCopy() && !seen[b.GetRunner()] && view.WorkspaceOf(agent, b.GetRunner()) == nil && c.Links.Get(b.GetRunner()) != nil && view.Pilot(b.GetRunner()) == nil {
+		if mayHaveOwnRecords(view, b) && !seen[b.GetRunner()] && view.WorkspaceOf(agent, b.GetRunner()) == nil && c.Links.Get(b.GetRunner()) != nil && view.Pilot(b.GetRunner()) == nil {
 			seen[b.GetRunner()] = true
 			out = append(out, AsWorkspace(b))
 		}
 	}
 	return out
+}
+
+// mayHaveOwnRecords is false for a visit's copy while the workspace has its first home, which got the visit's records.
+func mayHaveOwnRecords(view state.Reader, b *raftlogv1.Branch) bool {
+	if !b.GetCopy() {
+		return true
+	}
+	id, err := ids.Parse(ids.Workspace, b.GetWorkspace())
+	return err == nil && view.RunnerByNumber(id.Runner()).GetName() != state.HomeOf(view.Workspace(b.GetWorkspace()))
 }
 
 const remedyMark = "; to continue: "

@@ -2,20 +2,27 @@ package pools
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/base/input"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/telemetry/waitreason"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // imageLife is how long a runner is assumed to keep an image that it has got for a waiting command.
 const imageLife = 10 * time.Second
+
+// pullPoll is how often a home is asked why its pull takes long.
+const pullPoll = time.Second
 
 // imageSupply is the pull or copy of a waiting command's image for one runner. mu guards it.
 type imageSupply struct {
@@ -28,6 +35,8 @@ type imageSupply struct {
 	arrived time.Time
 	// err is a failure after which the supply is repeated.
 	err error
+	// pullWait is why the home's pull waits for its registry, or "".
+	pullWait string
 }
 
 func imageJob(e *entry) string { return "image " + e.GetId() }
@@ -44,6 +53,9 @@ func (e *entry) dropSupply() {
 func (e *entry) imageWait() wait {
 	if e.image == "" {
 		return wait{waitreason.Image, "its image to be on runner " + e.supply.runner}
+	}
+	if e.supply.pullWait != "" {
+		return wait{waitreason.Image, "image: " + e.supply.pullWait}
 	}
 	text := "image: pulling " + e.image + ", or copying it to runner " + e.supply.runner
 	if e.supply.err != nil {
@@ -108,7 +120,9 @@ func (d *dispatcher) supply(ctx, wanted context.Context, e *entry, ws *raftlogv1
 		d.queue.mu.update(func() { supply.err = err })
 		return err
 	}
+	stopFollowing := d.followPull(wanted, state.HomeOf(ws), image, supply)
 	err = d.router.SupplyImage(auth.WithIdentity(wanted, caller), ws, image, d.finder.terms(caller, ws, e.Held, nil))
+	stopFollowing()
 	switch {
 	case wanted.Err() != nil:
 		return nil //nolint:nilerr // the command no longer waits for the image
@@ -122,6 +136,29 @@ func (d *dispatcher) supply(ctx, wanted context.Context, e *entry, ws *raftlogv1
 		return nil
 	}
 	return d.queue.refuse(ctx, e, waiting, err)
+}
+
+// followPull keeps a supply's pullWait current until stop is called.
+func (d *dispatcher) followPull(ctx context.Context, home, image string, supply *imageSupply) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var following sync.WaitGroup
+	following.Go(func() {
+		for pause.For(ctx, pullPoll) {
+			l := d.finder.links.Get(home)
+			if l == nil {
+				continue
+			}
+			res, err := l.ImageSupply.GetImageRevision(ctx, connect.NewRequest(&skerryv1.GetImageRevisionRequest{Reference: image}))
+			if err == nil {
+				d.queue.mu.update(func() { supply.pullWait = input.Clip(res.Msg.GetPullWaitsFor(), input.MaxDetail) })
+			}
+		}
+	})
+	return func() {
+		cancel()
+		following.Wait()
+		d.queue.mu.update(func() { supply.pullWait = "" })
+	}
 }
 
 // imageOf returns the image of a waiting entry, or "" if its home no longer holds it.

@@ -180,7 +180,7 @@ func (s *Supplier) pullThrough(ctx context.Context, puller string, to routing.Ta
 	}
 	if !s.index.follows(from.Link) {
 		if _, err := s.Pull(ctx, from, ref, nil); err != nil {
-			return err
+			return markHomes(to, err)
 		}
 		_, err := s.copier.copy(ctx, puller, to, "", ref, "", inFull)
 		return err
@@ -189,7 +189,7 @@ func (s *Supplier) pullThrough(ctx context.Context, puller string, to routing.Ta
 		return tooOldForTrees(to.Link)
 	}
 	if err := s.obtain(ctx, from, ref, wanted, inFull); err != nil {
-		return err
+		return markHomes(to, err)
 	}
 	return s.bring(ctx, to, "", ref, s.index.Locate("", ref, Responses{}, puller).For(wanted), need)
 }

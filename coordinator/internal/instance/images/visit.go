@@ -34,3 +34,11 @@ func (s *Supplier) provideFromHome(ctx context.Context, to routing.Target, ref s
 	}
 	return true, s.provideThrough(ctx, pullers, to, agent, ref, at, toStart)
 }
+
+// markHomes marks the failure of a pull that was made in the place of a visited runner.
+func markHomes(to routing.Target, err error) error {
+	if to.ImageHome == "" {
+		return err
+	}
+	return routing.HomePullError{Err: err}
+}
