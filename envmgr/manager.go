@@ -81,6 +81,8 @@ type Config struct {
 	KeepRevisions int
 	// KeepRevisionsOf returns the agents for which another number applies; may be nil.
 	KeepRevisionsOf func(context.Context) (map[string]int, error)
+	// Awaited returns the revisions that work which has not started yet will need; may be nil.
+	Awaited func(context.Context) (map[string]bool, error)
 	// NewID makes the id of an environment ("env") or a revision ("rev").
 	NewID func(kind string) string
 	// Now is the clock; nil: time.Now.

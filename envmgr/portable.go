@@ -135,7 +135,11 @@ func (s *Service) ImportLatest(ctx context.Context, p Portable) error {
 	if err != nil {
 		return err
 	}
-	expired := sortRevisions(p.Environment, here, toKeep(p.Environment), nil, map[string]*Revision{})
+	awaited, err := s.awaitedRevisions(ctx)
+	if err != nil {
+		return err
+	}
+	expired := sortRevisions(p.Environment, here, toKeep(p.Environment), awaited, map[string]*Revision{})
 	expired = slices.DeleteFunc(expired, func(id string) bool { return !missing[id] })
 	if len(expired) == 0 {
 		return nil

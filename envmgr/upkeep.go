@@ -91,7 +91,11 @@ func (s *Service) trim(ctx context.Context) (map[string]*Revision, error) {
 	if err != nil {
 		return nil, err
 	}
-	needed, wheels := map[string]bool{}, map[string]bool{}
+	needed, err := s.awaitedRevisions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	wheels := map[string]bool{}
 	for _, r := range building {
 		needed[r.ID], needed[r.Parent] = true, true
 		for c := &r.Change; c != nil; c = c.Pip {
@@ -120,6 +124,13 @@ func (s *Service) trim(ctx context.Context) (map[string]*Revision, error) {
 		err = errors.Join(err, s.records.DeleteRevisions(ctx, drop))
 	}
 	return keep, err
+}
+
+func (s *Service) awaitedRevisions(ctx context.Context) (map[string]bool, error) {
+	if s.cfg.Awaited == nil {
+		return map[string]bool{}, nil
+	}
+	return s.cfg.Awaited(ctx)
 }
 
 // revisionsToKeep returns how many revisions an environment keeps beside its head and pinned ones.

@@ -2,16 +2,16 @@ package runnerd
 
 import (
 	"context"
+	"math"
 	"strings"
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/conda"
 	"skerry.internal/envmgr/pip"
 	"skerry.internal/envmgr/rlang"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/environment"
 	"skerry.internal/runnerd/internal/environment/programs"
-	"skerry.internal/runnerd/internal/files/homelimits"
+	"skerry.internal/runnerd/internal/files/visitors"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -37,30 +37,31 @@ func (d *Daemon) startEnvironments(ctx context.Context) error {
 		managers = e.managers(d.cfg.Sandbox.ReadOnly, uv, condaTool)
 	}
 	return d.environment.Start(ctx, environment.Config{
-		Service: envmgr.Config{Managers: managers, MaxEnvironments: e.PerAgent, MaxQueue: e.Queue, KeepRevisions: e.KeepRevisions, KeepRevisionsOf: d.revisionsOfVisitors},
-		Proxy:   proxy.URL, NoProxy: strings.Join(proxy.NoProxy, ",")})
+		Service: envmgr.Config{Managers: managers, MaxEnvironments: e.PerAgent, MaxQueue: e.Queue, KeepRevisions: e.KeepRevisions, KeepRevisionsOf: d.revisionsOfVisitors,
+			Awaited: d.heldRevisions},
+		Proxy: proxy.URL, NoProxy: strings.Join(proxy.NoProxy, ",")})
 }
 
 // revisionsOfVisitors returns the keep_revisions of each visiting agent's home.
 func (d *Daemon) revisionsOfVisitors(ctx context.Context) (map[string]int, error) {
-	all, err := d.disk.Journal.Workspaces(ctx)
-	if err != nil {
-		return nil, err
-	}
+	all, err := visitors.List(ctx, d.disk.Journal)
 	keep := map[string]int{}
-	for _, w := range all {
-		if w.State == skerryv1.WorkspaceFenced {
-			continue
-		}
-		home, err := homelimits.Read(ctx, d.disk.Journal, w.ID)
-		if err != nil {
-			return nil, err
-		}
-		if home != nil && home.KeepRevisions != nil {
-			keep[w.Agent] = int(home.GetKeepRevisions())
+	for _, v := range all {
+		if !v.HasLeft && v.Limits.KeepRevisions != nil {
+			keep[v.Agent] = int(v.Limits.GetKeepRevisions())
 		}
 	}
-	return keep, nil
+	return keep, err
+}
+
+// heldRevisions returns the revisions with which the commands that wait in the leader's queue were submitted.
+func (d *Daemon) heldRevisions(ctx context.Context) (map[string]bool, error) {
+	held, err := d.disk.Journal.Held(ctx, "", math.MaxInt32)
+	revisions := map[string]bool{}
+	for _, h := range held {
+		revisions[h.GetRevision()] = true
+	}
+	return revisions, err
 }
 
 // managers are those that this host is configured for, in the order in which

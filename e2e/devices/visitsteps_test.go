@@ -105,3 +105,40 @@ func TestAVisitedRunnerKeepsOutputUntilTheHomeHasIt(t *testing.T) {
 		t.Errorf("the home has the log %q", got)
 	}
 }
+
+//skerry:test slow
+func TestAVisitedRunnersRetentionSparesAVisitorsSteps(t *testing.T) {
+	s := newSite(t, "", chips(0, "")+noIndex, chips(1, "")+noIndex+"keep_executions: 1\n")
+	mover, ann, bob := s.agentOn("ann", "r1"), s.Keeper("ann"), s.agentOn("bob", "r2")
+	env := ann.MakeEnvironment(t)
+	job := s.stay(mover)
+	_, check := s.keptSteps(ann.Client, ann.Wheel(env, "", "during", "1.0"))
+	older := bob.On(t, "r2", "echo older")
+	bob.On(t, "r2", "echo newer")
+
+	s.RestartAfter("r2", "true")
+	s.Eventually("retention has run", func() bool { return bob.Get(t, older.Id).GetStdout().GetText() == "" })
+	check(ann.Client)
+	s.endVisit(mover, job)
+	check(ann.Client)
+}
+
+//skerry:test slow
+func TestACommandThatWaitsForChipsKeepsItsRevision(t *testing.T) {
+	const config = "environments: {offline: true, keep_revisions: 1}\n"
+	s := newSite(t, "", chips(1, "")+config, chips(1, "")+config)
+	mover, ann := s.agentOn("ann", "r1"), s.Keeper("ann")
+	env := ann.MakeEnvironment(t)
+	submitted := ann.Wheel(env, "", "first", "1.0")
+	s.hold("r1", 1)
+	release := s.hold("r2", 1)
+	e := ann.Start(t, "true", &skerryv1.RunOptions{Npu: 1, EnvironmentId: env, Concurrent: new(true), Background: true})
+	s.awaitReason(mover, e.Id, "devices on r1 or r2")
+	ann.Wheel(env, "", "second", "1.0")
+	ann.Wheel(env, "", "third", "1.0")
+	s.RestartAfter("r1", "true") // each start removes old revisions
+	release()
+	if e = ann.Wait(t, e.Id); e.State != skerryv1.StateCompleted || e.GetEnvironment().GetRevisionId() != submitted.Id {
+		t.Errorf("want the revision %s, got %v", submitted.Id, e)
+	}
+}

@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/proto/ids"
 	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/files/visitors"
 	"skerry.internal/runnerd/journal"
 )
 
@@ -48,7 +49,14 @@ func (r *Retention) retain() {
 	}
 	oldest := r.now().Add(-r.keepFor)
 	oldestAwaited := r.now().Add(-max(r.keepFor, awaitedFor))
-	kept, awaited := 0, 0
+	present, err := visitors.List(r.open, r.journal)
+	if err != nil {
+		if r.open.Err() == nil {
+			r.log.Error("retention", "err", err)
+		}
+		return
+	}
+	kept, awaited, steps := 0, 0, 0
 	var gone []string
 	for i := len(entries) - 1; i >= 0; i-- {
 		name, _, _ := strings.Cut(entries[i].Name(), ".")
@@ -62,6 +70,10 @@ func (r *Retention) retain() {
 		}
 		if awaited < maxAwaited && id.Time().After(oldestAwaited) && r.isAwaited(name) {
 			awaited++
+			continue
+		}
+		if steps < maxAwaited && id.Time().After(oldestAwaited) && r.isStepOf(present, name) {
+			steps++
 			continue
 		}
 		if err := os.RemoveAll(filepath.Join(r.root, entries[i].Name())); err != nil {
@@ -80,6 +92,19 @@ func (r *Retention) isAwaited(id string) bool {
 	}
 	_, err := os.Stat(filepath.Join(r.root, id, copiedFile))
 	return err != nil
+}
+
+// isStepOf reports whether an execution has changed a visitor's environment. Its log is read here until the visitor's copy is erased.
+func (r *Retention) isStepOf(present []visitors.Visitor, id string) bool {
+	if len(present) == 0 {
+		return false
+	}
+	agent, workspace, err := r.queries.Owner(r.open, id)
+	if err != nil {
+		return false
+	}
+	_, err = ids.Parse(ids.Revision, workspace)
+	return err == nil && slices.ContainsFunc(present, func(v visitors.Visitor) bool { return v.Agent == agent })
 }
 
 // trim removes the text from the records of executions whose logs are gone.
