@@ -34,17 +34,19 @@ func TestI10HistoryStopsOnlyItsAgent(t *testing.T) {
 	a, ann := d.Agent("ann")
 	b, bob := d.Agent("bob")
 	var last *skerryv1.Execution
+	completed := 0
 	for range 12 {
 		e, err := a.TryShell(t, rewrite, nil)
 		if err == nil && e.State == skerryv1.StateCompleted {
 			last = e
+			completed++
 		} else if err != nil && !strings.Contains(problem.Of(err).GetRemedy(), "skerry workspace prune --keep 1") {
 			t.Fatal(err)
 		}
 		b.WantOutput(t, "head -c 1M /dev/urandom > g; echo ok", nil, "ok\n")
 	}
-	if seq := last.GetSnapshot().GetSeq(); seq < 3 || seq > 5 {
-		t.Fatalf("ann was stopped after %d commands", seq)
+	if completed < 3 || completed > 5 {
+		t.Fatalf("ann was stopped after %d commands", completed)
 	}
 	d.Prints(ann, "^f", "sh", "ls")
 	d.Prints(ann, `\n1 .*execution`, "workspace", "history")

@@ -39,7 +39,7 @@ func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, pat
 			to.terms = &skerryv1.HomeTerms{Runner: to.Link.Name, Settings: path.CheckWith}
 		}
 		refusal := x.check(ctx, l, to)
-		if refusal == nil || !path.MayReturn || FollowsWorkspace(refusal) {
+		if refusal == nil || !path.MayReturn || FollowsWorkspace(refusal) || needsRepair(to.Workspace, refusal) {
 			return refusal
 		}
 	}
@@ -52,6 +52,11 @@ func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, pat
 		return nil // a runner of 0.7 has missed the workspace
 	}
 	return refusal
+}
+
+// needsRepair reports whether a workspace has files that cannot be committed. It cannot return until they are.
+func needsRepair(ws *raftlogv1.Workspace, refusal error) bool {
+	return problem.Of(refusal).GetReason() == problem.WorkspaceNeedsRepair || ws.GetHead().GetState() == skerryv1.WorkspaceNeedsRepair
 }
 
 // HomePullError is the failure of the pull that a home makes for a visiting command.
