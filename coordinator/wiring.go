@@ -159,7 +159,7 @@ func (c *Coordinator) wireRunners() {
 		Replicator: c.replicator, Damage: c.replicator.Damage, Logger: c.logger}
 	c.artifacts = &artifact.Service{Store: c.node, Links: c.links, Copies: c.copies, Quota: c.quota, Router: c.router}
 	c.skills = &artifact.Skills{Artifacts: c.artifacts}
-	c.router.Skills = c.skills.Mount
+	c.router.Skills = c.skills
 	c.completions = &inbox.Completions{Store: c.node, Links: c.links, Seen: c.seen, Spoiled: c.metrics.spoiled, Logger: c.logger}
 	c.collector = &usage.Collector{Store: c.node, Links: c.links, Logger: c.logger}
 	c.inboxes = &inbox.Service{Store: c.node}

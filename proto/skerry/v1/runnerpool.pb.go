@@ -171,8 +171,10 @@ type Held struct {
 	Joins bool `protobuf:"varint,32,opt,name=joins,proto3" json:"joins,omitempty"`
 	// The name of the shared environment that keeps it on that runner, if any.
 	SharedEnvironment string `protobuf:"bytes,33,opt,name=shared_environment,json=sharedEnvironment,proto3" json:"shared_environment,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// If unset, it gets the skills that there are at its start.
+	Skills        *HeldSkills `protobuf:"bytes,34,opt,name=skills,proto3" json:"skills,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Held) Reset() {
@@ -436,6 +438,59 @@ func (x *Held) GetSharedEnvironment() string {
 	return ""
 }
 
+func (x *Held) GetSkills() *HeldSkills {
+	if x != nil {
+		return x.Skills
+	}
+	return nil
+}
+
+// HeldSkills are the skills that a command would have got when it was accepted.
+type HeldSkills struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Ids of artifact versions: of the published skills, or the one of its skills_artifact.
+	Versions      []string `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HeldSkills) Reset() {
+	*x = HeldSkills{}
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HeldSkills) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HeldSkills) ProtoMessage() {}
+
+func (x *HeldSkills) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HeldSkills.ProtoReflect.Descriptor instead.
+func (*HeldSkills) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *HeldSkills) GetVersions() []string {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
 type HoldExecutionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Held          *Held                  `protobuf:"bytes,1,opt,name=held,proto3" json:"held,omitempty"`
@@ -446,7 +501,7 @@ type HoldExecutionRequest struct {
 
 func (x *HoldExecutionRequest) Reset() {
 	*x = HoldExecutionRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[2]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -458,7 +513,7 @@ func (x *HoldExecutionRequest) String() string {
 func (*HoldExecutionRequest) ProtoMessage() {}
 
 func (x *HoldExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[2]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -471,7 +526,7 @@ func (x *HoldExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldExecutionRequest.ProtoReflect.Descriptor instead.
 func (*HoldExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{2}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *HoldExecutionRequest) GetHeld() *Held {
@@ -501,7 +556,7 @@ type HoldExecutionResponse struct {
 
 func (x *HoldExecutionResponse) Reset() {
 	*x = HoldExecutionResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[3]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -513,7 +568,7 @@ func (x *HoldExecutionResponse) String() string {
 func (*HoldExecutionResponse) ProtoMessage() {}
 
 func (x *HoldExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[3]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -526,7 +581,7 @@ func (x *HoldExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldExecutionResponse.ProtoReflect.Descriptor instead.
 func (*HoldExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{3}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *HoldExecutionResponse) GetExecutionId() string {
@@ -559,7 +614,7 @@ type ListHeldRequest struct {
 
 func (x *ListHeldRequest) Reset() {
 	*x = ListHeldRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[4]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -571,7 +626,7 @@ func (x *ListHeldRequest) String() string {
 func (*ListHeldRequest) ProtoMessage() {}
 
 func (x *ListHeldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[4]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -584,7 +639,7 @@ func (x *ListHeldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHeldRequest.ProtoReflect.Descriptor instead.
 func (*ListHeldRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{4}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListHeldRequest) GetAfter() string {
@@ -604,7 +659,7 @@ type ListHeldResponse struct {
 
 func (x *ListHeldResponse) Reset() {
 	*x = ListHeldResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[5]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -616,7 +671,7 @@ func (x *ListHeldResponse) String() string {
 func (*ListHeldResponse) ProtoMessage() {}
 
 func (x *ListHeldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[5]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -629,7 +684,7 @@ func (x *ListHeldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHeldResponse.ProtoReflect.Descriptor instead.
 func (*ListHeldResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{5}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListHeldResponse) GetHeld() []*Held {
@@ -650,7 +705,7 @@ type AssignHeldRequest struct {
 
 func (x *AssignHeldRequest) Reset() {
 	*x = AssignHeldRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[6]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -662,7 +717,7 @@ func (x *AssignHeldRequest) String() string {
 func (*AssignHeldRequest) ProtoMessage() {}
 
 func (x *AssignHeldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[6]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -675,7 +730,7 @@ func (x *AssignHeldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignHeldRequest.ProtoReflect.Descriptor instead.
 func (*AssignHeldRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AssignHeldRequest) GetExecutionId() string {
@@ -703,7 +758,7 @@ type AssignHeldResponse struct {
 
 func (x *AssignHeldResponse) Reset() {
 	*x = AssignHeldResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[7]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -715,7 +770,7 @@ func (x *AssignHeldResponse) String() string {
 func (*AssignHeldResponse) ProtoMessage() {}
 
 func (x *AssignHeldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[7]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -728,7 +783,7 @@ func (x *AssignHeldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignHeldResponse.ProtoReflect.Descriptor instead.
 func (*AssignHeldResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AssignHeldResponse) GetRequest() *HeldRequest {
@@ -757,7 +812,7 @@ type EndHeldRequest struct {
 
 func (x *EndHeldRequest) Reset() {
 	*x = EndHeldRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[8]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -769,7 +824,7 @@ func (x *EndHeldRequest) String() string {
 func (*EndHeldRequest) ProtoMessage() {}
 
 func (x *EndHeldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[8]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -782,7 +837,7 @@ func (x *EndHeldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHeldRequest.ProtoReflect.Descriptor instead.
 func (*EndHeldRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *EndHeldRequest) GetExecutionId() string {
@@ -814,7 +869,7 @@ type EndHeldResponse struct {
 
 func (x *EndHeldResponse) Reset() {
 	*x = EndHeldResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[9]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -826,7 +881,7 @@ func (x *EndHeldResponse) String() string {
 func (*EndHeldResponse) ProtoMessage() {}
 
 func (x *EndHeldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[9]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -839,7 +894,7 @@ func (x *EndHeldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHeldResponse.ProtoReflect.Descriptor instead.
 func (*EndHeldResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{10}
 }
 
 type CheckHomeSpaceRequest struct {
@@ -855,7 +910,7 @@ type CheckHomeSpaceRequest struct {
 
 func (x *CheckHomeSpaceRequest) Reset() {
 	*x = CheckHomeSpaceRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[10]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -867,7 +922,7 @@ func (x *CheckHomeSpaceRequest) String() string {
 func (*CheckHomeSpaceRequest) ProtoMessage() {}
 
 func (x *CheckHomeSpaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[10]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -880,7 +935,7 @@ func (x *CheckHomeSpaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckHomeSpaceRequest.ProtoReflect.Descriptor instead.
 func (*CheckHomeSpaceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CheckHomeSpaceRequest) GetAgent() string {
@@ -914,7 +969,7 @@ type CheckHomeSpaceResponse struct {
 
 func (x *CheckHomeSpaceResponse) Reset() {
 	*x = CheckHomeSpaceResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[11]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -926,7 +981,7 @@ func (x *CheckHomeSpaceResponse) String() string {
 func (*CheckHomeSpaceResponse) ProtoMessage() {}
 
 func (x *CheckHomeSpaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[11]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -939,7 +994,7 @@ func (x *CheckHomeSpaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckHomeSpaceResponse.ProtoReflect.Descriptor instead.
 func (*CheckHomeSpaceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CheckHomeSpaceResponse) GetShort() bool {
@@ -963,7 +1018,7 @@ type PollPilotRequest struct {
 
 func (x *PollPilotRequest) Reset() {
 	*x = PollPilotRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[12]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -975,7 +1030,7 @@ func (x *PollPilotRequest) String() string {
 func (*PollPilotRequest) ProtoMessage() {}
 
 func (x *PollPilotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[12]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -988,7 +1043,7 @@ func (x *PollPilotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollPilotRequest.ProtoReflect.Descriptor instead.
 func (*PollPilotRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PollPilotRequest) GetAfter() uint64 {
@@ -1030,7 +1085,7 @@ type PollPilotResponse struct {
 
 func (x *PollPilotResponse) Reset() {
 	*x = PollPilotResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[13]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1097,7 @@ func (x *PollPilotResponse) String() string {
 func (*PollPilotResponse) ProtoMessage() {}
 
 func (x *PollPilotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[13]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1110,7 @@ func (x *PollPilotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollPilotResponse.ProtoReflect.Descriptor instead.
 func (*PollPilotResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PollPilotResponse) GetAllocation() *Allocation {
@@ -1089,7 +1144,7 @@ type EndedExecution struct {
 
 func (x *EndedExecution) Reset() {
 	*x = EndedExecution{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[14]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1101,7 +1156,7 @@ func (x *EndedExecution) String() string {
 func (*EndedExecution) ProtoMessage() {}
 
 func (x *EndedExecution) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[14]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1114,7 +1169,7 @@ func (x *EndedExecution) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedExecution.ProtoReflect.Descriptor instead.
 func (*EndedExecution) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EndedExecution) GetId() string {
@@ -1145,7 +1200,7 @@ type Allocation struct {
 
 func (x *Allocation) Reset() {
 	*x = Allocation{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[15]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1157,7 +1212,7 @@ func (x *Allocation) String() string {
 func (*Allocation) ProtoMessage() {}
 
 func (x *Allocation) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[15]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1170,7 +1225,7 @@ func (x *Allocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allocation.ProtoReflect.Descriptor instead.
 func (*Allocation) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Allocation) GetExpires() *timestamppb.Timestamp {
@@ -1202,7 +1257,7 @@ type DismissPilotRequest struct {
 
 func (x *DismissPilotRequest) Reset() {
 	*x = DismissPilotRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[16]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1214,7 +1269,7 @@ func (x *DismissPilotRequest) String() string {
 func (*DismissPilotRequest) ProtoMessage() {}
 
 func (x *DismissPilotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[16]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1227,7 +1282,7 @@ func (x *DismissPilotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissPilotRequest.ProtoReflect.Descriptor instead.
 func (*DismissPilotRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{17}
 }
 
 type DismissPilotResponse struct {
@@ -1238,7 +1293,7 @@ type DismissPilotResponse struct {
 
 func (x *DismissPilotResponse) Reset() {
 	*x = DismissPilotResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[17]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1250,7 +1305,7 @@ func (x *DismissPilotResponse) String() string {
 func (*DismissPilotResponse) ProtoMessage() {}
 
 func (x *DismissPilotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[17]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1263,7 +1318,7 @@ func (x *DismissPilotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissPilotResponse.ProtoReflect.Descriptor instead.
 func (*DismissPilotResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{18}
 }
 
 type ExportExecutionRequest struct {
@@ -1276,7 +1331,7 @@ type ExportExecutionRequest struct {
 
 func (x *ExportExecutionRequest) Reset() {
 	*x = ExportExecutionRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[18]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1343,7 @@ func (x *ExportExecutionRequest) String() string {
 func (*ExportExecutionRequest) ProtoMessage() {}
 
 func (x *ExportExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[18]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,7 +1356,7 @@ func (x *ExportExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportExecutionRequest.ProtoReflect.Descriptor instead.
 func (*ExportExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ExportExecutionRequest) GetExecutionId() string {
@@ -1330,7 +1385,7 @@ type ExecutionPart struct {
 
 func (x *ExecutionPart) Reset() {
 	*x = ExecutionPart{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[19]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1342,7 +1397,7 @@ func (x *ExecutionPart) String() string {
 func (*ExecutionPart) ProtoMessage() {}
 
 func (x *ExecutionPart) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[19]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1355,7 +1410,7 @@ func (x *ExecutionPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutionPart.ProtoReflect.Descriptor instead.
 func (*ExecutionPart) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ExecutionPart) GetRecord() *Execution {
@@ -1388,7 +1443,7 @@ type ExportExecutionResponse struct {
 
 func (x *ExportExecutionResponse) Reset() {
 	*x = ExportExecutionResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[20]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1455,7 @@ func (x *ExportExecutionResponse) String() string {
 func (*ExportExecutionResponse) ProtoMessage() {}
 
 func (x *ExportExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[20]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1468,7 @@ func (x *ExportExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportExecutionResponse.ProtoReflect.Descriptor instead.
 func (*ExportExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ExportExecutionResponse) GetPart() *ExecutionPart {
@@ -1432,7 +1487,7 @@ type ImportExecutionRequest struct {
 
 func (x *ImportExecutionRequest) Reset() {
 	*x = ImportExecutionRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[21]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1499,7 @@ func (x *ImportExecutionRequest) String() string {
 func (*ImportExecutionRequest) ProtoMessage() {}
 
 func (x *ImportExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[21]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1512,7 @@ func (x *ImportExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportExecutionRequest.ProtoReflect.Descriptor instead.
 func (*ImportExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ImportExecutionRequest) GetPart() *ExecutionPart {
@@ -1475,7 +1530,7 @@ type ImportExecutionResponse struct {
 
 func (x *ImportExecutionResponse) Reset() {
 	*x = ImportExecutionResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[22]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1542,7 @@ func (x *ImportExecutionResponse) String() string {
 func (*ImportExecutionResponse) ProtoMessage() {}
 
 func (x *ImportExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[22]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1555,7 @@ func (x *ImportExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportExecutionResponse.ProtoReflect.Descriptor instead.
 func (*ImportExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{23}
 }
 
 var File_skerry_v1_runnerpool_proto protoreflect.FileDescriptor
@@ -1512,7 +1567,7 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\x05shell\x18\x01 \x01(\v2\x1a.skerry.v1.RunShellRequestH\x00R\x05shell\x128\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.skerry.v1.RunCommandRequestH\x00R\acommand\x12/\n" +
 	"\x03job\x18\x03 \x01(\v2\x1b.skerry.v1.SubmitJobRequestH\x00R\x03jobB\t\n" +
-	"\arequest\"\xbd\a\n" +
+	"\arequest\"\xec\a\n" +
 	"\x04Held\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
@@ -1550,8 +1605,12 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\brevision\x18\x1e \x01(\tR\brevision\x12\x18\n" +
 	"\acleanup\x18\x1f \x01(\bR\acleanup\x12\x14\n" +
 	"\x05joins\x18  \x01(\bR\x05joins\x12-\n" +
-	"\x12shared_environment\x18! \x01(\tR\x11sharedEnvironmentB\v\n" +
-	"\t_defaults\"m\n" +
+	"\x12shared_environment\x18! \x01(\tR\x11sharedEnvironment\x12-\n" +
+	"\x06skills\x18\" \x01(\v2\x15.skerry.v1.HeldSkillsR\x06skillsB\v\n" +
+	"\t_defaults\"(\n" +
+	"\n" +
+	"HeldSkills\x12\x1a\n" +
+	"\bversions\x18\x01 \x03(\tR\bversions\"m\n" +
 	"\x14HoldExecutionRequest\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.skerry.v1.HeldR\x04held\x120\n" +
 	"\arequest\x18\x02 \x01(\v2\x16.skerry.v1.HeldRequestR\arequest\"\x88\x01\n" +
@@ -1639,86 +1698,88 @@ func file_skerry_v1_runnerpool_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runnerpool_proto_rawDescData
 }
 
-var file_skerry_v1_runnerpool_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_skerry_v1_runnerpool_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_skerry_v1_runnerpool_proto_goTypes = []any{
 	(*HeldRequest)(nil),             // 0: skerry.v1.HeldRequest
 	(*Held)(nil),                    // 1: skerry.v1.Held
-	(*HoldExecutionRequest)(nil),    // 2: skerry.v1.HoldExecutionRequest
-	(*HoldExecutionResponse)(nil),   // 3: skerry.v1.HoldExecutionResponse
-	(*ListHeldRequest)(nil),         // 4: skerry.v1.ListHeldRequest
-	(*ListHeldResponse)(nil),        // 5: skerry.v1.ListHeldResponse
-	(*AssignHeldRequest)(nil),       // 6: skerry.v1.AssignHeldRequest
-	(*AssignHeldResponse)(nil),      // 7: skerry.v1.AssignHeldResponse
-	(*EndHeldRequest)(nil),          // 8: skerry.v1.EndHeldRequest
-	(*EndHeldResponse)(nil),         // 9: skerry.v1.EndHeldResponse
-	(*CheckHomeSpaceRequest)(nil),   // 10: skerry.v1.CheckHomeSpaceRequest
-	(*CheckHomeSpaceResponse)(nil),  // 11: skerry.v1.CheckHomeSpaceResponse
-	(*PollPilotRequest)(nil),        // 12: skerry.v1.PollPilotRequest
-	(*PollPilotResponse)(nil),       // 13: skerry.v1.PollPilotResponse
-	(*EndedExecution)(nil),          // 14: skerry.v1.EndedExecution
-	(*Allocation)(nil),              // 15: skerry.v1.Allocation
-	(*DismissPilotRequest)(nil),     // 16: skerry.v1.DismissPilotRequest
-	(*DismissPilotResponse)(nil),    // 17: skerry.v1.DismissPilotResponse
-	(*ExportExecutionRequest)(nil),  // 18: skerry.v1.ExportExecutionRequest
-	(*ExecutionPart)(nil),           // 19: skerry.v1.ExecutionPart
-	(*ExportExecutionResponse)(nil), // 20: skerry.v1.ExportExecutionResponse
-	(*ImportExecutionRequest)(nil),  // 21: skerry.v1.ImportExecutionRequest
-	(*ImportExecutionResponse)(nil), // 22: skerry.v1.ImportExecutionResponse
-	(*RunShellRequest)(nil),         // 23: skerry.v1.RunShellRequest
-	(*RunCommandRequest)(nil),       // 24: skerry.v1.RunCommandRequest
-	(*SubmitJobRequest)(nil),        // 25: skerry.v1.SubmitJobRequest
-	(*CommandSettings)(nil),         // 26: skerry.v1.CommandSettings
-	(*SettingsReport)(nil),          // 27: skerry.v1.SettingsReport
-	(*Verdict)(nil),                 // 28: skerry.v1.Verdict
-	(*PoolProblem)(nil),             // 29: skerry.v1.PoolProblem
-	(*timestamppb.Timestamp)(nil),   // 30: google.protobuf.Timestamp
-	(*Execution)(nil),               // 31: skerry.v1.Execution
+	(*HeldSkills)(nil),              // 2: skerry.v1.HeldSkills
+	(*HoldExecutionRequest)(nil),    // 3: skerry.v1.HoldExecutionRequest
+	(*HoldExecutionResponse)(nil),   // 4: skerry.v1.HoldExecutionResponse
+	(*ListHeldRequest)(nil),         // 5: skerry.v1.ListHeldRequest
+	(*ListHeldResponse)(nil),        // 6: skerry.v1.ListHeldResponse
+	(*AssignHeldRequest)(nil),       // 7: skerry.v1.AssignHeldRequest
+	(*AssignHeldResponse)(nil),      // 8: skerry.v1.AssignHeldResponse
+	(*EndHeldRequest)(nil),          // 9: skerry.v1.EndHeldRequest
+	(*EndHeldResponse)(nil),         // 10: skerry.v1.EndHeldResponse
+	(*CheckHomeSpaceRequest)(nil),   // 11: skerry.v1.CheckHomeSpaceRequest
+	(*CheckHomeSpaceResponse)(nil),  // 12: skerry.v1.CheckHomeSpaceResponse
+	(*PollPilotRequest)(nil),        // 13: skerry.v1.PollPilotRequest
+	(*PollPilotResponse)(nil),       // 14: skerry.v1.PollPilotResponse
+	(*EndedExecution)(nil),          // 15: skerry.v1.EndedExecution
+	(*Allocation)(nil),              // 16: skerry.v1.Allocation
+	(*DismissPilotRequest)(nil),     // 17: skerry.v1.DismissPilotRequest
+	(*DismissPilotResponse)(nil),    // 18: skerry.v1.DismissPilotResponse
+	(*ExportExecutionRequest)(nil),  // 19: skerry.v1.ExportExecutionRequest
+	(*ExecutionPart)(nil),           // 20: skerry.v1.ExecutionPart
+	(*ExportExecutionResponse)(nil), // 21: skerry.v1.ExportExecutionResponse
+	(*ImportExecutionRequest)(nil),  // 22: skerry.v1.ImportExecutionRequest
+	(*ImportExecutionResponse)(nil), // 23: skerry.v1.ImportExecutionResponse
+	(*RunShellRequest)(nil),         // 24: skerry.v1.RunShellRequest
+	(*RunCommandRequest)(nil),       // 25: skerry.v1.RunCommandRequest
+	(*SubmitJobRequest)(nil),        // 26: skerry.v1.SubmitJobRequest
+	(*CommandSettings)(nil),         // 27: skerry.v1.CommandSettings
+	(*SettingsReport)(nil),          // 28: skerry.v1.SettingsReport
+	(*Verdict)(nil),                 // 29: skerry.v1.Verdict
+	(*PoolProblem)(nil),             // 30: skerry.v1.PoolProblem
+	(*timestamppb.Timestamp)(nil),   // 31: google.protobuf.Timestamp
+	(*Execution)(nil),               // 32: skerry.v1.Execution
 }
 var file_skerry_v1_runnerpool_proto_depIdxs = []int32{
-	23, // 0: skerry.v1.HeldRequest.shell:type_name -> skerry.v1.RunShellRequest
-	24, // 1: skerry.v1.HeldRequest.command:type_name -> skerry.v1.RunCommandRequest
-	25, // 2: skerry.v1.HeldRequest.job:type_name -> skerry.v1.SubmitJobRequest
-	26, // 3: skerry.v1.Held.settings:type_name -> skerry.v1.CommandSettings
-	1,  // 4: skerry.v1.HoldExecutionRequest.held:type_name -> skerry.v1.Held
-	0,  // 5: skerry.v1.HoldExecutionRequest.request:type_name -> skerry.v1.HeldRequest
-	26, // 6: skerry.v1.HoldExecutionResponse.settings:type_name -> skerry.v1.CommandSettings
-	1,  // 7: skerry.v1.ListHeldResponse.held:type_name -> skerry.v1.Held
-	0,  // 8: skerry.v1.AssignHeldResponse.request:type_name -> skerry.v1.HeldRequest
-	27, // 9: skerry.v1.AssignHeldResponse.settings:type_name -> skerry.v1.SettingsReport
-	28, // 10: skerry.v1.EndHeldRequest.verdict:type_name -> skerry.v1.Verdict
-	15, // 11: skerry.v1.PollPilotRequest.known:type_name -> skerry.v1.Allocation
-	29, // 12: skerry.v1.PollPilotRequest.leave:type_name -> skerry.v1.PoolProblem
-	15, // 13: skerry.v1.PollPilotResponse.allocation:type_name -> skerry.v1.Allocation
-	14, // 14: skerry.v1.PollPilotResponse.ended:type_name -> skerry.v1.EndedExecution
-	30, // 15: skerry.v1.Allocation.expires:type_name -> google.protobuf.Timestamp
-	30, // 16: skerry.v1.Allocation.cutoff:type_name -> google.protobuf.Timestamp
-	29, // 17: skerry.v1.Allocation.leaving:type_name -> skerry.v1.PoolProblem
-	31, // 18: skerry.v1.ExecutionPart.record:type_name -> skerry.v1.Execution
-	19, // 19: skerry.v1.ExportExecutionResponse.part:type_name -> skerry.v1.ExecutionPart
-	19, // 20: skerry.v1.ImportExecutionRequest.part:type_name -> skerry.v1.ExecutionPart
-	2,  // 21: skerry.v1.HoldControlService.HoldExecution:input_type -> skerry.v1.HoldExecutionRequest
-	4,  // 22: skerry.v1.HoldControlService.ListHeld:input_type -> skerry.v1.ListHeldRequest
-	6,  // 23: skerry.v1.HoldControlService.AssignHeld:input_type -> skerry.v1.AssignHeldRequest
-	8,  // 24: skerry.v1.HoldControlService.EndHeld:input_type -> skerry.v1.EndHeldRequest
-	10, // 25: skerry.v1.HomeSpaceService.CheckHomeSpace:input_type -> skerry.v1.CheckHomeSpaceRequest
-	12, // 26: skerry.v1.PilotControlService.PollPilot:input_type -> skerry.v1.PollPilotRequest
-	16, // 27: skerry.v1.PilotControlService.DismissPilot:input_type -> skerry.v1.DismissPilotRequest
-	18, // 28: skerry.v1.PilotControlService.ExportExecution:input_type -> skerry.v1.ExportExecutionRequest
-	21, // 29: skerry.v1.PilotControlService.ImportExecution:input_type -> skerry.v1.ImportExecutionRequest
-	3,  // 30: skerry.v1.HoldControlService.HoldExecution:output_type -> skerry.v1.HoldExecutionResponse
-	5,  // 31: skerry.v1.HoldControlService.ListHeld:output_type -> skerry.v1.ListHeldResponse
-	7,  // 32: skerry.v1.HoldControlService.AssignHeld:output_type -> skerry.v1.AssignHeldResponse
-	9,  // 33: skerry.v1.HoldControlService.EndHeld:output_type -> skerry.v1.EndHeldResponse
-	11, // 34: skerry.v1.HomeSpaceService.CheckHomeSpace:output_type -> skerry.v1.CheckHomeSpaceResponse
-	13, // 35: skerry.v1.PilotControlService.PollPilot:output_type -> skerry.v1.PollPilotResponse
-	17, // 36: skerry.v1.PilotControlService.DismissPilot:output_type -> skerry.v1.DismissPilotResponse
-	20, // 37: skerry.v1.PilotControlService.ExportExecution:output_type -> skerry.v1.ExportExecutionResponse
-	22, // 38: skerry.v1.PilotControlService.ImportExecution:output_type -> skerry.v1.ImportExecutionResponse
-	30, // [30:39] is the sub-list for method output_type
-	21, // [21:30] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	24, // 0: skerry.v1.HeldRequest.shell:type_name -> skerry.v1.RunShellRequest
+	25, // 1: skerry.v1.HeldRequest.command:type_name -> skerry.v1.RunCommandRequest
+	26, // 2: skerry.v1.HeldRequest.job:type_name -> skerry.v1.SubmitJobRequest
+	27, // 3: skerry.v1.Held.settings:type_name -> skerry.v1.CommandSettings
+	2,  // 4: skerry.v1.Held.skills:type_name -> skerry.v1.HeldSkills
+	1,  // 5: skerry.v1.HoldExecutionRequest.held:type_name -> skerry.v1.Held
+	0,  // 6: skerry.v1.HoldExecutionRequest.request:type_name -> skerry.v1.HeldRequest
+	27, // 7: skerry.v1.HoldExecutionResponse.settings:type_name -> skerry.v1.CommandSettings
+	1,  // 8: skerry.v1.ListHeldResponse.held:type_name -> skerry.v1.Held
+	0,  // 9: skerry.v1.AssignHeldResponse.request:type_name -> skerry.v1.HeldRequest
+	28, // 10: skerry.v1.AssignHeldResponse.settings:type_name -> skerry.v1.SettingsReport
+	29, // 11: skerry.v1.EndHeldRequest.verdict:type_name -> skerry.v1.Verdict
+	16, // 12: skerry.v1.PollPilotRequest.known:type_name -> skerry.v1.Allocation
+	30, // 13: skerry.v1.PollPilotRequest.leave:type_name -> skerry.v1.PoolProblem
+	16, // 14: skerry.v1.PollPilotResponse.allocation:type_name -> skerry.v1.Allocation
+	15, // 15: skerry.v1.PollPilotResponse.ended:type_name -> skerry.v1.EndedExecution
+	31, // 16: skerry.v1.Allocation.expires:type_name -> google.protobuf.Timestamp
+	31, // 17: skerry.v1.Allocation.cutoff:type_name -> google.protobuf.Timestamp
+	30, // 18: skerry.v1.Allocation.leaving:type_name -> skerry.v1.PoolProblem
+	32, // 19: skerry.v1.ExecutionPart.record:type_name -> skerry.v1.Execution
+	20, // 20: skerry.v1.ExportExecutionResponse.part:type_name -> skerry.v1.ExecutionPart
+	20, // 21: skerry.v1.ImportExecutionRequest.part:type_name -> skerry.v1.ExecutionPart
+	3,  // 22: skerry.v1.HoldControlService.HoldExecution:input_type -> skerry.v1.HoldExecutionRequest
+	5,  // 23: skerry.v1.HoldControlService.ListHeld:input_type -> skerry.v1.ListHeldRequest
+	7,  // 24: skerry.v1.HoldControlService.AssignHeld:input_type -> skerry.v1.AssignHeldRequest
+	9,  // 25: skerry.v1.HoldControlService.EndHeld:input_type -> skerry.v1.EndHeldRequest
+	11, // 26: skerry.v1.HomeSpaceService.CheckHomeSpace:input_type -> skerry.v1.CheckHomeSpaceRequest
+	13, // 27: skerry.v1.PilotControlService.PollPilot:input_type -> skerry.v1.PollPilotRequest
+	17, // 28: skerry.v1.PilotControlService.DismissPilot:input_type -> skerry.v1.DismissPilotRequest
+	19, // 29: skerry.v1.PilotControlService.ExportExecution:input_type -> skerry.v1.ExportExecutionRequest
+	22, // 30: skerry.v1.PilotControlService.ImportExecution:input_type -> skerry.v1.ImportExecutionRequest
+	4,  // 31: skerry.v1.HoldControlService.HoldExecution:output_type -> skerry.v1.HoldExecutionResponse
+	6,  // 32: skerry.v1.HoldControlService.ListHeld:output_type -> skerry.v1.ListHeldResponse
+	8,  // 33: skerry.v1.HoldControlService.AssignHeld:output_type -> skerry.v1.AssignHeldResponse
+	10, // 34: skerry.v1.HoldControlService.EndHeld:output_type -> skerry.v1.EndHeldResponse
+	12, // 35: skerry.v1.HomeSpaceService.CheckHomeSpace:output_type -> skerry.v1.CheckHomeSpaceResponse
+	14, // 36: skerry.v1.PilotControlService.PollPilot:output_type -> skerry.v1.PollPilotResponse
+	18, // 37: skerry.v1.PilotControlService.DismissPilot:output_type -> skerry.v1.DismissPilotResponse
+	21, // 38: skerry.v1.PilotControlService.ExportExecution:output_type -> skerry.v1.ExportExecutionResponse
+	23, // 39: skerry.v1.PilotControlService.ImportExecution:output_type -> skerry.v1.ImportExecutionResponse
+	31, // [31:40] is the sub-list for method output_type
+	22, // [22:31] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerpool_proto_init() }
@@ -1742,7 +1803,7 @@ func file_skerry_v1_runnerpool_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runnerpool_proto_rawDesc), len(file_skerry_v1_runnerpool_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

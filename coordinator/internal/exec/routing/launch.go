@@ -176,6 +176,9 @@ func (x runnerExecutor) start(ctx context.Context, l launch) (*started, error) {
 		if refusal == nil {
 			need.Revision, refusal = x.router.environments().headOf(inGate, *l.environment())
 		}
+		if refusal == nil {
+			need.Skills, refusal = to.selectSkills(inGate, l)
+		}
 		leave()
 		return x.hold(ctx, l, to.Workspace, need, refusal)
 	}

@@ -140,7 +140,7 @@ func (c ExecutionRouter) readHeld(ctx context.Context, ws *raftlogv1.Workspace, 
 
 // SendHeld starts a held execution on the runner that has its workspace. ctx has the
 // identity of the agent that submitted it. Without terms, that runner's settings apply.
-func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, req *skerryv1.HeldRequest, terms *skerryv1.HomeTerms) error {
+func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, held *skerryv1.Held, req *skerryv1.HeldRequest, terms *skerryv1.HomeTerms) error {
 	to, err := c.enter(ctx, ws)
 	if err != nil {
 		return err
@@ -161,7 +161,8 @@ func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id strin
 	if *env, err = c.environments().usedEnvironmentID(ctx, l.prefix+"environmentId", *env, l.Request); err != nil {
 		return err
 	}
-	to.execution = id
+	to.execution = held.GetId()
+	to.heldSkills = held.GetSkills()
 	to.terms = terms
 	to.ImageHome = imageHome(c.Links, to.Workspace, terms.GetSettings())
 	_, err = l.send(ctx, to, keyed)

@@ -32,7 +32,7 @@ type Target struct {
 	Workspace *raftlogv1.Workspace
 	family    string // of the workspace's agent
 	project   string
-	skills    MountSkills
+	skills    Skills
 	images    EnsureImage
 	// onlyKnown, when set, is the schedule that lets the runner start nothing new.
 	onlyKnown string
@@ -42,6 +42,8 @@ type Target struct {
 	execution  string
 	// terms, when set, are the settings that the home has resolved for what the call starts.
 	terms *skerryv1.HomeTerms
+	// heldSkills, when set, replace the current skills for what the call starts.
+	heldSkills *skerryv1.HeldSkills
 	// defaulted names the options of a call with onlyKnown that come from the agent's defaults.
 	defaulted []string
 	// homeLimits are those of a visiting workspace, if they are known.
@@ -101,7 +103,7 @@ type Router struct {
 	Store   statestore.Store
 	Links   links.Directory
 	Placer  *Placer
-	Skills  MountSkills
+	Skills  Skills
 	Images  EnsureImage
 	Gangs   CheckGang
 	Visits  Visits

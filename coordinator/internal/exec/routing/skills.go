@@ -10,9 +10,22 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// MountSkills prepares a project's published skills, or those in an artifact, on a
-// runner. It returns the value of HeaderSkills, which is empty if there are none.
-type MountSkills func(ctx context.Context, to Target, project, artifact string) (string, error)
+// Skills supplies a project's published skills, or those in an artifact if one is named.
+type Skills interface {
+	// Select returns those that a command would get now.
+	Select(ctx context.Context, project, artifact string) (*skerryv1.HeldSkills, error)
+	// Mount prepares them on a runner. It returns the value of HeaderSkills, which is empty if there are none.
+	// selected is an earlier result of Select, or nil.
+	Mount(ctx context.Context, to Target, project, artifact string, selected *skerryv1.HeldSkills) (string, error)
+}
+
+// selectSkills returns nil for a launch that gets no skills.
+func (t Target) selectSkills(ctx context.Context, l launch) (*skerryv1.HeldSkills, error) {
+	if l.body.GetJob() != nil || t.skills == nil {
+		return nil, nil
+	}
+	return t.skills.Select(ctx, t.project, l.options().GetSkillsArtifact())
+}
 
 // mountSkills sets HeaderSkills for a command, and for a read below /skills.
 func (t Target) mountSkills(ctx context.Context, h http.Header, options proto.Message) error {
@@ -26,7 +39,7 @@ func (t Target) mountSkills(ctx context.Context, h http.Header, options proto.Me
 	if !needed || t.skills == nil {
 		return nil
 	}
-	set, err := t.skills(ctx, t, t.project, artifact)
+	set, err := t.skills.Mount(ctx, t, t.project, artifact, t.heldSkills)
 	if set != "" {
 		h.Set(skerryv1.HeaderSkills, set)
 	}

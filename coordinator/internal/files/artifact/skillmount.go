@@ -14,28 +14,56 @@ import (
 // skillLevel is the API level of runners that have skills.
 const skillLevel = 3
 
-// Mount implements routing.MountSkills. Most commands need no skill, so a published
-// one that is unavailable is left out. A named artifact is required.
-func (s *Skills) Mount(ctx context.Context, to routing.Target, project, artifact string) (string, error) {
+// Select implements routing.Skills.
+func (s *Skills) Select(ctx context.Context, project, artifact string) (*skerryv1.HeldSkills, error) {
+	selected := &skerryv1.HeldSkills{}
+	if artifact == "" {
+		for _, a := range skillsOf(s.Artifacts.Store.Read(), project, publishedSkills) {
+			selected.Versions = append(selected.Versions, a.GetLatest())
+		}
+		return selected, nil
+	}
+	_, v, err := s.Artifacts.findArtifact(ctx, &skerryv1.ArtifactSelector{Name: artifact})
+	if err != nil {
+		return nil, err
+	}
+	if v.GetPreview() == skerryv1.PreviewDirectory {
+		return nil, problem.Invalid("options.skillsArtifact", "declare a skill package instead", "artifact %.64q is a directory", artifact)
+	}
+	selected.Versions = []string{v.GetId()}
+	return selected, nil
+}
+
+// Mount implements routing.Skills. A named artifact is required. Most commands need no skill, so a published
+// one that is unavailable is left out. That is not done on a visit, because the home may have it.
+func (s *Skills) Mount(ctx context.Context, to routing.Target, project, artifact string, selected *skerryv1.HeldSkills) (_ string, err error) {
 	if to.Link.APILevel < skillLevel {
 		return "", nil
 	}
-	if artifact != "" {
-		_, v, err := s.Artifacts.findArtifact(ctx, &skerryv1.ArtifactSelector{Name: artifact})
-		if err != nil {
+	visiting := selected != nil && to.Workspace.GetVisitHome() != ""
+	if selected == nil {
+		if selected, err = s.Select(ctx, project, artifact); err != nil {
 			return "", err
 		}
-		if v.GetPreview() == skerryv1.PreviewDirectory {
-			return "", problem.Invalid("options.skillsArtifact", "declare a skill package instead", "artifact %.64q is a directory", artifact)
-		}
-		return s.prepare(ctx, to, project, []*raftlogv1.ArtifactVersion{v}, func(err error) error { return err })
 	}
 	var versions []*raftlogv1.ArtifactVersion
 	view := s.Artifacts.Store.Read()
-	for _, a := range skillsOf(view, project, publishedSkills) {
-		versions = append(versions, view.ArtifactVersion(a.GetLatest()))
+	for _, id := range selected.GetVersions() {
+		if v := view.ArtifactVersion(id); v != nil && v.GetProject() == project {
+			versions = append(versions, v)
+		}
+	}
+	if artifact != "" && len(versions) == 0 {
+		return "", problem.Missing("options.skillsArtifact", "the version of artifact %.64q that the command was submitted with is no longer in the project", artifact)
 	}
 	return s.prepare(ctx, to, project, versions, func(err error) error {
+		if artifact != "" {
+			return err
+		}
+		if visiting {
+			return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "ask an admin to start a runner that has the skill, or to delete the skill",
+				"runner %q cannot get the project's skills: %v", to.Link.Name, err)
+		}
 		s.Artifacts.Copies.Logger.WarnContext(ctx, "a skill is not mounted", "project", project, "runner", to.Link.Name, "error", err)
 		return nil
 	})
