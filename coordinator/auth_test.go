@@ -23,7 +23,7 @@ import (
 
 // internal are services that are no part of the API: runners serve them.
 var internal = []protoreflect.FullName{"skerry.v1.RunnerHistoryService", "skerry.v1.RunnerControlService", "skerry.v1.TransferControlService", "skerry.v1.ArtifactControlService", "skerry.v1.RecipeControlService", "skerry.v1.RerunControlService", "skerry.v1.ReplayControlService", "skerry.v1.StoreControlService", "skerry.v1.RepairControlService", "skerry.v1.UsageControlService", "skerry.v1.SkillControlService", "skerry.v1.ReclaimControlService",
-	"skerry.v1.HoldControlService", "skerry.v1.HomeSpaceService", "skerry.v1.VolumeMoveService", "skerry.v1.PilotControlService", "skerry.v1.ImageControlService", "skerry.v1.ImageLoanService", "skerry.v1.InstanceControlService", "skerry.v1.GangControlService", "skerry.v1.ImageSupplyService"}
+	"skerry.v1.HoldControlService", "skerry.v1.HomeSpaceService", "skerry.v1.HeldJobService", "skerry.v1.VolumeMoveService", "skerry.v1.PilotControlService", "skerry.v1.ImageControlService", "skerry.v1.ImageLoanService", "skerry.v1.InstanceControlService", "skerry.v1.GangControlService", "skerry.v1.ImageSupplyService"}
 
 func rangeAPIFiles(visit func(protoreflect.FileDescriptor) bool) {
 	protoregistry.GlobalFiles.RangeFilesByPackage("skerry.v1", visit)

@@ -57,18 +57,66 @@ func TestACommandThatWaitsForChipsKeepsItsSkills(t *testing.T) {
 
 //skerry:test slow
 func TestACommandDoesNotVisitWithoutItsSkills(t *testing.T) {
+	t.Run("their runner is down", func(t *testing.T) { waitsForItsHomesSkill(t, func(s site) { s.Crash("r3") }) })
+	t.Run("deleted", func(t *testing.T) {
+		waitsForItsHomesSkill(t, func(s site) {
+			if out, err := s.Operate("skill", "delete", "plot", "--project", "lab"); err != nil {
+				t.Fatal(out, err)
+			}
+		})
+	})
+}
+
+// waitsForItsHomesSkill submits a command, and calls lose to make its skill unavailable to other runners.
+func waitsForItsHomesSkill(t *testing.T, lose func(site)) {
+	t.Helper()
 	s := newSite(t, "", chips(1, ""), chips(1, ""), chips(0, ""))
 	ann := s.Maker("ann", "lab")
+	ann.On(t, "r1", "true")
 	s.CA.Prints(t, &skerryv1.RunOptions{Runner: "r3"}, "true", "") // the admin's skills are stored there
 	s.publishWord("one")
-	ann.Prints(t, &skerryv1.RunOptions{Runner: "r1"}, readSkill, "one")
-	s.Crash("r3")
-	release := s.hold("r1", 1)
-
+	releaseHome, releaseOther := s.hold("r1", 1), s.hold("r2", 1)
 	e := ann.Start(t, readSkill, &skerryv1.RunOptions{Npu: 1, Background: true})
+	s.awaitReason(ann.Mover, e.Id, "devices on r1 or r2")
+
+	lose(s)
+	releaseOther()
 	s.awaitReason(ann.Mover, e.Id, "cannot get the project's skills")
-	release()
-	if e = ann.Wait(t, e.Id); e.Runner != "r1" || e.GetStdout().GetText() != "one" {
-		t.Errorf("want the skill at home, got %v", e)
+	releaseHome()
+	s.wantRun(ann.Mover, e, "r1", "one")
+}
+
+//skerry:test slow
+func TestAnUnavailableSkillStopsNoOtherCommand(t *testing.T) {
+	s := newSite(t, "", chips(0, ""), chips(2, ""), chips(0, ""))
+	ann := s.Maker("ann", "lab")
+	ann.On(t, "r1", "true")
+	s.CA.Prints(t, &skerryv1.RunOptions{Runner: "r3"}, "true", "")
+	s.publishWord("one")
+	s.Crash("r3")
+
+	job := s.stay(ann.Mover)
+	for _, options := range []*skerryv1.RunOptions{{Npu: 1, Concurrent: new(true)}, {Concurrent: new(true)}, {Join: job.Id}} {
+		s.wantRun(ann.Mover, ann.Start(t, "echo ran", options), "r2", "ran\n")
+	}
+}
+
+//skerry:test slow
+func TestAllRanksGetTheSkillsOfTheSubmission(t *testing.T) {
+	const fabric = "network: {policies: {fabric: {host: true, interface: lo, public: true}}}\n"
+	for name, key := range map[string]string{"visits": "", "no visits": "scheduler: {visits: off}\n"} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, key, chips(1, "")+fabric, chips(1, "")+fabric)
+			ann := s.Maker("ann", "lab")
+			ann.On(t, "r1", "true")
+			s.publishWord("one")
+			release := s.hold("r2", 1)
+			gang := ann.Start(t, `test "$(`+readSkill+`)" = one`, &skerryv1.RunOptions{Npu: 1, Nodes: 2, Network: "fabric", Background: true})
+			s.publishWord("two")
+			release()
+			if e := ann.Wait(t, gang.Id); e.State != skerryv1.StateCompleted {
+				t.Errorf("a rank has another revision: %v", e)
+			}
+		})
 	}
 }

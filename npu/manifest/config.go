@@ -31,6 +31,27 @@ type Config struct {
 // checks it and all inputs. path is relative to the workspace; "": the agent gives
 // none. An error is a *ConfigError, unless the workspace itself can't be read.
 func (w *Workload) CheckConfig(workspace *os.Root, path string) (*Config, error) {
+	return w.checkConfig(workspace, path, func(most int) (string, []byte, error) { return readConfig(workspace, path, most) })
+}
+
+// ReadConfig reads the file that CheckConfig would check. A workload's schema may allow fewer bytes.
+func ReadConfig(workspace *os.Root, path string) ([]byte, error) {
+	_, data, err := readConfig(workspace, path, MaxConfig)
+	return data, err
+}
+
+// CheckConfigData is CheckConfig for an earlier result of ReadConfig. The file need not exist any more.
+func (w *Workload) CheckConfigData(workspace *os.Root, path string, data []byte) (*Config, error) {
+	return w.checkConfig(workspace, path, func(most int) (string, []byte, error) {
+		clean, wrong := beneath(configField, path)
+		if wrong != nil {
+			return "", nil, wrong
+		}
+		return clean, data, checkConfigSize(clean, data, most)
+	})
+}
+
+func (w *Workload) checkConfig(workspace *os.Root, path string, read func(most int) (clean string, data []byte, err error)) (*Config, error) {
 	c := &Config{Inputs: map[string]string{}}
 	var value any
 	switch {
@@ -40,7 +61,7 @@ func (w *Workload) CheckConfig(workspace *os.Root, path string) (*Config, error)
 		return nil, refuse(configField, ReasonNotTaken, "leave it out", "the workload takes no config")
 	case path != "":
 		var err error
-		if c.Path, c.Data, err = readConfig(workspace, path, w.schema.most); err != nil {
+		if c.Path, c.Data, err = read(w.schema.most); err != nil {
 			return nil, err
 		}
 		var wrong *ConfigError
@@ -153,10 +174,14 @@ func readConfig(workspace *os.Root, name string, most int) (string, []byte, erro
 	if err != nil {
 		return "", nil, fileError(configField, clean, err)
 	}
+	return clean, data, checkConfigSize(clean, data, most)
+}
+
+func checkConfigSize(name string, data []byte, most int) error {
 	if len(data) > most {
-		return "", nil, refuse(configField, ReasonTooLarge, "keep data in files of their own", "%s has more than %d bytes", clean, most)
+		return refuse(configField, ReasonTooLarge, "keep data in files of their own", "%s has more than %d bytes", name, most)
 	}
-	return clean, data, nil
+	return nil
 }
 
 func fileError(field, name string, err error) error {

@@ -126,7 +126,7 @@ func (s gangCalls) submit(ctx context.Context, h http.Header, req *skerryv1.Held
 	case *skerryv1.HeldRequest_Command:
 		_, err = s.executions.RunCommand(ctx, requestWith(h, r.Command))
 	case *skerryv1.HeldRequest_Job:
-		_, err = s.jobs.SubmitJob(ctx, requestWith(h, r.Job))
+		err = s.jobs.submitAccepted(ctx, h, req)
 	default:
 		err = problem.Invalid("request", "call through a coordinator", "is empty")
 	}

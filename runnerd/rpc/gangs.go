@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/api/visit"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/exec/rankcopy"
@@ -95,6 +96,12 @@ func (s *submitter) makeRank(ctx context.Context, req connect.AnyRequest, record
 		request.Request, need.Selector = &skerryv1.HeldRequest_Command{Command: m}, m.GetOptions().GetRunnerSelector()
 	case *skerryv1.SubmitJobRequest:
 		request.Request = &skerryv1.HeldRequest_Job{Job: m}
+		if m.GetConfigPath() != "" {
+			request.JobConfig = l.Job.Files[configName]
+		}
+	}
+	if request.Skills, err = visit.ReadSkills(req.Header()); err != nil {
+		return err
 	}
 	if !s.hasDeadline() { // pilots have equal defaults, and refuse a named limit that passes their job's end
 		request = withTimeout(request, need.TimeoutS)

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/api/visit"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -24,6 +25,7 @@ type held struct {
 	queries   *execution.Queries
 	records   *execution.HeldRecords
 	journal   *journal.Journal
+	jobs      npuCalls
 }
 
 // HoldExecution implements HoldControlService.
@@ -39,6 +41,7 @@ func (s held) HoldExecution(ctx context.Context, req *connect.Request[skerryv1.H
 		if err != nil {
 			return nil, err
 		}
+		s.noteManifest(req.Msg)
 		if req.Msg.GetHeld().Defaults != nil { // a pool's request has none of this
 			showResolved(record.Command, req.Msg)
 		}
@@ -55,6 +58,17 @@ func (s held) resolve(ctx context.Context, h *skerryv1.Held) (_ *skerryv1.Comman
 		h.Settings, err = s.submitter.resolveSettings(ctx, h)
 	}
 	return h.GetSettings(), err
+}
+
+// noteManifest records the workload of a job that has this runner's settings.
+func (s held) noteManifest(req *skerryv1.HoldExecutionRequest) {
+	job, settings := req.GetRequest().GetJob(), req.GetHeld().GetSettings()
+	if job == nil || settings == nil || visit.OnlyOwner(settings) || s.jobs.workloads == nil {
+		return
+	}
+	if work := s.jobs.workloads.Catalogue().Workload(job.GetWorkloadId()); work != nil {
+		req.Request.ManifestDigest = manifestDigest(*work)
+	}
 }
 
 // describe fills in a record. It checks what does not depend on the pilot's configuration.

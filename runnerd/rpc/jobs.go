@@ -37,6 +37,11 @@ const (
 // SubmitJob implements NPUService. A job is an execution whose command is the
 // operator's.
 func (s npuCalls) SubmitJob(ctx context.Context, req *connect.Request[skerryv1.SubmitJobRequest]) (*connect.Response[skerryv1.SubmitJobResponse], error) {
+	return s.submitJob(ctx, req, &skerryv1.HeldRequest{})
+}
+
+// submitJob uses what accepted has resolved, in place of the present state.
+func (s npuCalls) submitJob(ctx context.Context, req *connect.Request[skerryv1.SubmitJobRequest], accepted *skerryv1.HeldRequest) (*connect.Response[skerryv1.SubmitJobResponse], error) {
 	m := req.Msg
 	d, err := wait("waitMs", m.WaitMs, 0)
 	if err != nil {
@@ -57,7 +62,7 @@ func (s npuCalls) SubmitJob(ctx context.Context, req *connect.Request[skerryv1.S
 	id, err := s.engine.Known(ctx, record, callIdentity(req))
 	if held := req.Header().Get(skerryv1.HeaderExecution); err == nil && (id == "" || id == held) {
 		var l execution.Launch
-		if l, err = s.jobLaunch(ctx, w, req.Header(), m, record); err == nil {
+		if l, err = s.jobLaunch(ctx, w, req.Header(), m, accepted, record); err == nil {
 			id, err = s.submitter.begin(ctx, req, w, record, l)
 		}
 	}
@@ -73,13 +78,13 @@ func (s npuCalls) SubmitJob(ctx context.Context, req *connect.Request[skerryv1.S
 
 // jobLaunch checks all of a job that can be checked before it is queued, and
 // fills its record in.
-func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.Header, m *skerryv1.SubmitJobRequest, record *skerryv1.Execution) (execution.Launch, error) {
+func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.Header, m *skerryv1.SubmitJobRequest, accepted *skerryv1.HeldRequest, record *skerryv1.Execution) (execution.Launch, error) {
 	none := execution.Launch{}
 	work, err := s.workload(m.WorkloadId)
 	if err != nil {
 		return none, err
 	}
-	if err := checkPriority(m.Priority); err != nil {
+	if err := cmp.Or(checkPriority(m.Priority), checkManifest(work, accepted)); err != nil {
 		return none, err
 	}
 	maxTimeout := cmp.Or(homeDefaults(h).GetMaxTimeout().AsDuration(), s.current().MaxTimeout)
@@ -88,7 +93,7 @@ func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.
 		return none, err
 	}
 	configPath, _ := wspath.CutRoot(m.ConfigPath)
-	run, err := s.jobConfig(ctx, w, work, configPath, &l)
+	run, err := s.jobConfig(ctx, w, work, configPath, accepted.GetJobConfig(), &l)
 	if err != nil {
 		return none, err
 	}
@@ -199,8 +204,8 @@ func (s npuCalls) jobEnvironment(ctx context.Context, h http.Header, work *manif
 }
 
 // jobConfig reads the file that the agent names, beneath its workspace. The job
-// gets the bytes that were checked, whatever becomes of the file.
-func (s npuCalls) jobConfig(ctx context.Context, w *workspace.Workspace, work *manifest.Workload, name string, l *execution.Launch) (manifest.Run, error) {
+// gets the bytes that were checked, whatever becomes of the file. held replaces the file, unless it is nil.
+func (s npuCalls) jobConfig(ctx context.Context, w *workspace.Workspace, work *manifest.Workload, name string, held []byte, l *execution.Launch) (manifest.Run, error) {
 	run := manifest.Run{Workspace: sandbox.WorkspaceDir}
 	root, err := os.OpenRoot(w.Tree())
 	if err != nil {
@@ -212,7 +217,12 @@ func (s npuCalls) jobConfig(ctx context.Context, w *workspace.Workspace, work *m
 		return run, err
 	}
 	defer leave()
-	config, err := work.CheckConfig(root, name)
+	var config *manifest.Config
+	if held != nil {
+		config, err = work.CheckConfigData(root, name, held)
+	} else {
+		config, err = work.CheckConfig(root, name)
+	}
 	if err != nil {
 		return run, configProblem(err)
 	}

@@ -201,7 +201,7 @@ func (s *Services) Handler() http.Handler {
 		mux.Handle(skerryv1connect.NewPilotControlServiceHandler(pilot{c.Allocation, s.engine.Held, s.engine.Done(), c.Journal, s.engine.Runtime.Disk, &s.polled, s.log}, options...))
 	}
 	if c.StorageOnly || c.Scheduling != nil {
-		mux.Handle(skerryv1connect.NewHoldControlServiceHandler(held{c.Name, submit, s.engine.Queries, s.engine.Held, c.Journal}, options...))
+		mux.Handle(skerryv1connect.NewHoldControlServiceHandler(held{c.Name, submit, s.engine.Queries, s.engine.Held, c.Journal, jobs}, options...))
 	}
 	if c.Storage != nil {
 		storage := *c.Storage
@@ -218,6 +218,7 @@ func (s *Services) Handler() http.Handler {
 		mux.Handle(forAgents(skerryv1connect.NewEnvironmentServiceHandler(envCalls, options...)))
 	}
 	mux.Handle(forAgents(skerryv1connect.NewNPUServiceHandler(jobs, options...)))
+	mux.Handle(forAgents(skerryv1connect.NewHeldJobServiceHandler(heldJobs{jobs}, options...)))
 	if c.Copies != nil {
 		mux.Handle(skerryv1connect.NewGangControlServiceHandler(gangCalls{s.engine.Gangs, c.Copies, c.Transfers, commands, jobs}, options...))
 	}

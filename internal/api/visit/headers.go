@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -11,6 +12,9 @@ import (
 )
 
 const (
+	skillsHeader = "Skerry-Rank-Skills"
+	// skillsMark begins its value, because the encoding of no skills is empty.
+	skillsMark   = "="
 	termsHeader  = "Skerry-Home-Terms"
 	limitsHeader = "Skerry-Home-Limits"
 	// unknownLimits is the value of limitsHeader while the home has not reported its limits.
@@ -27,6 +31,20 @@ func ReadTerms(h http.Header) (terms *skerryv1.HomeTerms, err error) {
 		err = Decode(text, terms)
 	}
 	return terms, err
+}
+
+// WriteSkills tells the runner of a rank 0 which skills it gets, so that the other ranks get the same.
+func WriteSkills(h http.Header, skills *skerryv1.HeldSkills) {
+	h.Set(skillsHeader, skillsMark+Encode(skills))
+}
+
+// ReadSkills returns nil if WriteSkills was not called.
+func ReadSkills(h http.Header) (skills *skerryv1.HeldSkills, err error) {
+	if text, ok := strings.CutPrefix(h.Get(skillsHeader), skillsMark); ok {
+		skills = &skerryv1.HeldSkills{}
+		err = Decode(text, skills)
+	}
+	return skills, err
 }
 
 // WriteLimits marks a call on a workspace that is on a visit. limits is nil if the home's are unknown.

@@ -22,7 +22,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// HeldRequest is a request as its agent sent it.
+// HeldRequest is a request as its agent sent it, and what was resolved when it was accepted.
+// What is unset is resolved at its start.
 type HeldRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Request:
@@ -30,9 +31,14 @@ type HeldRequest struct {
 	//	*HeldRequest_Shell
 	//	*HeldRequest_Command
 	//	*HeldRequest_Job
-	Request       isHeldRequest_Request `protobuf_oneof:"request"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Request isHeldRequest_Request `protobuf_oneof:"request"`
+	Skills  *HeldSkills           `protobuf:"bytes,4,opt,name=skills,proto3" json:"skills,omitempty"`
+	// The content of a job's config_path.
+	JobConfig []byte `protobuf:"bytes,5,opt,name=job_config,json=jobConfig,proto3,oneof" json:"job_config,omitempty"`
+	// A digest of the manifest of a job's workload, as its home had it.
+	ManifestDigest string `protobuf:"bytes,6,opt,name=manifest_digest,json=manifestDigest,proto3" json:"manifest_digest,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *HeldRequest) Reset() {
@@ -99,6 +105,27 @@ func (x *HeldRequest) GetJob() *SubmitJobRequest {
 	return nil
 }
 
+func (x *HeldRequest) GetSkills() *HeldSkills {
+	if x != nil {
+		return x.Skills
+	}
+	return nil
+}
+
+func (x *HeldRequest) GetJobConfig() []byte {
+	if x != nil {
+		return x.JobConfig
+	}
+	return nil
+}
+
+func (x *HeldRequest) GetManifestDigest() string {
+	if x != nil {
+		return x.ManifestDigest
+	}
+	return ""
+}
+
 type isHeldRequest_Request interface {
 	isHeldRequest_Request()
 }
@@ -120,6 +147,272 @@ func (*HeldRequest_Shell) isHeldRequest_Request() {}
 func (*HeldRequest_Command) isHeldRequest_Request() {}
 
 func (*HeldRequest_Job) isHeldRequest_Request() {}
+
+// HeldSkills are the published skills that a command gets, or its skills_artifact.
+type HeldSkills struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Skills        []*HeldSkill           `protobuf:"bytes,1,rep,name=skills,proto3" json:"skills,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HeldSkills) Reset() {
+	*x = HeldSkills{}
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HeldSkills) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HeldSkills) ProtoMessage() {}
+
+func (x *HeldSkills) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HeldSkills.ProtoReflect.Descriptor instead.
+func (*HeldSkills) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *HeldSkills) GetSkills() []*HeldSkill {
+	if x != nil {
+		return x.Skills
+	}
+	return nil
+}
+
+// HeldSkill is a version of an artifact. A runner that has unpacked its tree can use it after the version is deleted.
+type HeldSkill struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	VersionId     string                 `protobuf:"bytes,1,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
+	Tree          string                 `protobuf:"bytes,2,opt,name=tree,proto3" json:"tree,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HeldSkill) Reset() {
+	*x = HeldSkill{}
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HeldSkill) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HeldSkill) ProtoMessage() {}
+
+func (x *HeldSkill) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HeldSkill.ProtoReflect.Descriptor instead.
+func (*HeldSkill) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *HeldSkill) GetVersionId() string {
+	if x != nil {
+		return x.VersionId
+	}
+	return ""
+}
+
+func (x *HeldSkill) GetTree() string {
+	if x != nil {
+		return x.Tree
+	}
+	return ""
+}
+
+type ReadJobConfigRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ConfigPath    string                 `protobuf:"bytes,1,opt,name=config_path,json=configPath,proto3" json:"config_path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadJobConfigRequest) Reset() {
+	*x = ReadJobConfigRequest{}
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadJobConfigRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadJobConfigRequest) ProtoMessage() {}
+
+func (x *ReadJobConfigRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadJobConfigRequest.ProtoReflect.Descriptor instead.
+func (*ReadJobConfigRequest) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ReadJobConfigRequest) GetConfigPath() string {
+	if x != nil {
+		return x.ConfigPath
+	}
+	return ""
+}
+
+type ReadJobConfigResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Config        []byte                 `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadJobConfigResponse) Reset() {
+	*x = ReadJobConfigResponse{}
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadJobConfigResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadJobConfigResponse) ProtoMessage() {}
+
+func (x *ReadJobConfigResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadJobConfigResponse.ProtoReflect.Descriptor instead.
+func (*ReadJobConfigResponse) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ReadJobConfigResponse) GetConfig() []byte {
+	if x != nil {
+		return x.Config
+	}
+	return nil
+}
+
+type SubmitHeldJobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       *HeldRequest           `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SubmitHeldJobRequest) Reset() {
+	*x = SubmitHeldJobRequest{}
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SubmitHeldJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SubmitHeldJobRequest) ProtoMessage() {}
+
+func (x *SubmitHeldJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SubmitHeldJobRequest.ProtoReflect.Descriptor instead.
+func (*SubmitHeldJobRequest) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SubmitHeldJobRequest) GetRequest() *HeldRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+type SubmitHeldJobResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SubmitHeldJobResponse) Reset() {
+	*x = SubmitHeldJobResponse{}
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SubmitHeldJobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SubmitHeldJobResponse) ProtoMessage() {}
+
+func (x *SubmitHeldJobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SubmitHeldJobResponse.ProtoReflect.Descriptor instead.
+func (*SubmitHeldJobResponse) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{6}
+}
 
 // Held is what the coordinator needs to place a request.
 type Held struct {
@@ -171,15 +464,13 @@ type Held struct {
 	Joins bool `protobuf:"varint,32,opt,name=joins,proto3" json:"joins,omitempty"`
 	// The name of the shared environment that keeps it on that runner, if any.
 	SharedEnvironment string `protobuf:"bytes,33,opt,name=shared_environment,json=sharedEnvironment,proto3" json:"shared_environment,omitempty"`
-	// If unset, it gets the skills that there are at its start.
-	Skills        *HeldSkills `protobuf:"bytes,34,opt,name=skills,proto3" json:"skills,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[1]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -191,7 +482,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[1]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -204,7 +495,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{1}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Held) GetId() string {
@@ -438,59 +729,6 @@ func (x *Held) GetSharedEnvironment() string {
 	return ""
 }
 
-func (x *Held) GetSkills() *HeldSkills {
-	if x != nil {
-		return x.Skills
-	}
-	return nil
-}
-
-// HeldSkills are the skills that a command would have got when it was accepted.
-type HeldSkills struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Ids of artifact versions: of the published skills, or the one of its skills_artifact.
-	Versions      []string `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *HeldSkills) Reset() {
-	*x = HeldSkills{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *HeldSkills) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*HeldSkills) ProtoMessage() {}
-
-func (x *HeldSkills) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use HeldSkills.ProtoReflect.Descriptor instead.
-func (*HeldSkills) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *HeldSkills) GetVersions() []string {
-	if x != nil {
-		return x.Versions
-	}
-	return nil
-}
-
 type HoldExecutionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Held          *Held                  `protobuf:"bytes,1,opt,name=held,proto3" json:"held,omitempty"`
@@ -501,7 +739,7 @@ type HoldExecutionRequest struct {
 
 func (x *HoldExecutionRequest) Reset() {
 	*x = HoldExecutionRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[3]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -513,7 +751,7 @@ func (x *HoldExecutionRequest) String() string {
 func (*HoldExecutionRequest) ProtoMessage() {}
 
 func (x *HoldExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[3]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -526,7 +764,7 @@ func (x *HoldExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldExecutionRequest.ProtoReflect.Descriptor instead.
 func (*HoldExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{3}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HoldExecutionRequest) GetHeld() *Held {
@@ -556,7 +794,7 @@ type HoldExecutionResponse struct {
 
 func (x *HoldExecutionResponse) Reset() {
 	*x = HoldExecutionResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[4]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -568,7 +806,7 @@ func (x *HoldExecutionResponse) String() string {
 func (*HoldExecutionResponse) ProtoMessage() {}
 
 func (x *HoldExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[4]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -581,7 +819,7 @@ func (x *HoldExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldExecutionResponse.ProtoReflect.Descriptor instead.
 func (*HoldExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{4}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *HoldExecutionResponse) GetExecutionId() string {
@@ -614,7 +852,7 @@ type ListHeldRequest struct {
 
 func (x *ListHeldRequest) Reset() {
 	*x = ListHeldRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[5]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -626,7 +864,7 @@ func (x *ListHeldRequest) String() string {
 func (*ListHeldRequest) ProtoMessage() {}
 
 func (x *ListHeldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[5]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -639,7 +877,7 @@ func (x *ListHeldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHeldRequest.ProtoReflect.Descriptor instead.
 func (*ListHeldRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{5}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListHeldRequest) GetAfter() string {
@@ -659,7 +897,7 @@ type ListHeldResponse struct {
 
 func (x *ListHeldResponse) Reset() {
 	*x = ListHeldResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[6]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -671,7 +909,7 @@ func (x *ListHeldResponse) String() string {
 func (*ListHeldResponse) ProtoMessage() {}
 
 func (x *ListHeldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[6]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -684,7 +922,7 @@ func (x *ListHeldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHeldResponse.ProtoReflect.Descriptor instead.
 func (*ListHeldResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListHeldResponse) GetHeld() []*Held {
@@ -705,7 +943,7 @@ type AssignHeldRequest struct {
 
 func (x *AssignHeldRequest) Reset() {
 	*x = AssignHeldRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[7]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -717,7 +955,7 @@ func (x *AssignHeldRequest) String() string {
 func (*AssignHeldRequest) ProtoMessage() {}
 
 func (x *AssignHeldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[7]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -730,7 +968,7 @@ func (x *AssignHeldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignHeldRequest.ProtoReflect.Descriptor instead.
 func (*AssignHeldRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AssignHeldRequest) GetExecutionId() string {
@@ -758,7 +996,7 @@ type AssignHeldResponse struct {
 
 func (x *AssignHeldResponse) Reset() {
 	*x = AssignHeldResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[8]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -770,7 +1008,7 @@ func (x *AssignHeldResponse) String() string {
 func (*AssignHeldResponse) ProtoMessage() {}
 
 func (x *AssignHeldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[8]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -783,7 +1021,7 @@ func (x *AssignHeldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignHeldResponse.ProtoReflect.Descriptor instead.
 func (*AssignHeldResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AssignHeldResponse) GetRequest() *HeldRequest {
@@ -812,7 +1050,7 @@ type EndHeldRequest struct {
 
 func (x *EndHeldRequest) Reset() {
 	*x = EndHeldRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[9]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -824,7 +1062,7 @@ func (x *EndHeldRequest) String() string {
 func (*EndHeldRequest) ProtoMessage() {}
 
 func (x *EndHeldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[9]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -837,7 +1075,7 @@ func (x *EndHeldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHeldRequest.ProtoReflect.Descriptor instead.
 func (*EndHeldRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EndHeldRequest) GetExecutionId() string {
@@ -869,7 +1107,7 @@ type EndHeldResponse struct {
 
 func (x *EndHeldResponse) Reset() {
 	*x = EndHeldResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[10]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -881,7 +1119,7 @@ func (x *EndHeldResponse) String() string {
 func (*EndHeldResponse) ProtoMessage() {}
 
 func (x *EndHeldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[10]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -894,7 +1132,7 @@ func (x *EndHeldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHeldResponse.ProtoReflect.Descriptor instead.
 func (*EndHeldResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{15}
 }
 
 type CheckHomeSpaceRequest struct {
@@ -910,7 +1148,7 @@ type CheckHomeSpaceRequest struct {
 
 func (x *CheckHomeSpaceRequest) Reset() {
 	*x = CheckHomeSpaceRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[11]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -922,7 +1160,7 @@ func (x *CheckHomeSpaceRequest) String() string {
 func (*CheckHomeSpaceRequest) ProtoMessage() {}
 
 func (x *CheckHomeSpaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[11]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -935,7 +1173,7 @@ func (x *CheckHomeSpaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckHomeSpaceRequest.ProtoReflect.Descriptor instead.
 func (*CheckHomeSpaceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CheckHomeSpaceRequest) GetAgent() string {
@@ -969,7 +1207,7 @@ type CheckHomeSpaceResponse struct {
 
 func (x *CheckHomeSpaceResponse) Reset() {
 	*x = CheckHomeSpaceResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[12]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -981,7 +1219,7 @@ func (x *CheckHomeSpaceResponse) String() string {
 func (*CheckHomeSpaceResponse) ProtoMessage() {}
 
 func (x *CheckHomeSpaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[12]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -994,7 +1232,7 @@ func (x *CheckHomeSpaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckHomeSpaceResponse.ProtoReflect.Descriptor instead.
 func (*CheckHomeSpaceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CheckHomeSpaceResponse) GetShort() bool {
@@ -1018,7 +1256,7 @@ type PollPilotRequest struct {
 
 func (x *PollPilotRequest) Reset() {
 	*x = PollPilotRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[13]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1030,7 +1268,7 @@ func (x *PollPilotRequest) String() string {
 func (*PollPilotRequest) ProtoMessage() {}
 
 func (x *PollPilotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[13]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1043,7 +1281,7 @@ func (x *PollPilotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollPilotRequest.ProtoReflect.Descriptor instead.
 func (*PollPilotRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PollPilotRequest) GetAfter() uint64 {
@@ -1085,7 +1323,7 @@ type PollPilotResponse struct {
 
 func (x *PollPilotResponse) Reset() {
 	*x = PollPilotResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[14]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1335,7 @@ func (x *PollPilotResponse) String() string {
 func (*PollPilotResponse) ProtoMessage() {}
 
 func (x *PollPilotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[14]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1348,7 @@ func (x *PollPilotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollPilotResponse.ProtoReflect.Descriptor instead.
 func (*PollPilotResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PollPilotResponse) GetAllocation() *Allocation {
@@ -1144,7 +1382,7 @@ type EndedExecution struct {
 
 func (x *EndedExecution) Reset() {
 	*x = EndedExecution{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[15]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1156,7 +1394,7 @@ func (x *EndedExecution) String() string {
 func (*EndedExecution) ProtoMessage() {}
 
 func (x *EndedExecution) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[15]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1169,7 +1407,7 @@ func (x *EndedExecution) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedExecution.ProtoReflect.Descriptor instead.
 func (*EndedExecution) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *EndedExecution) GetId() string {
@@ -1200,7 +1438,7 @@ type Allocation struct {
 
 func (x *Allocation) Reset() {
 	*x = Allocation{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[16]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1212,7 +1450,7 @@ func (x *Allocation) String() string {
 func (*Allocation) ProtoMessage() {}
 
 func (x *Allocation) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[16]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1225,7 +1463,7 @@ func (x *Allocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allocation.ProtoReflect.Descriptor instead.
 func (*Allocation) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Allocation) GetExpires() *timestamppb.Timestamp {
@@ -1257,7 +1495,7 @@ type DismissPilotRequest struct {
 
 func (x *DismissPilotRequest) Reset() {
 	*x = DismissPilotRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[17]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1269,7 +1507,7 @@ func (x *DismissPilotRequest) String() string {
 func (*DismissPilotRequest) ProtoMessage() {}
 
 func (x *DismissPilotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[17]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1282,7 +1520,7 @@ func (x *DismissPilotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissPilotRequest.ProtoReflect.Descriptor instead.
 func (*DismissPilotRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{22}
 }
 
 type DismissPilotResponse struct {
@@ -1293,7 +1531,7 @@ type DismissPilotResponse struct {
 
 func (x *DismissPilotResponse) Reset() {
 	*x = DismissPilotResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[18]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1305,7 +1543,7 @@ func (x *DismissPilotResponse) String() string {
 func (*DismissPilotResponse) ProtoMessage() {}
 
 func (x *DismissPilotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[18]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1318,7 +1556,7 @@ func (x *DismissPilotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissPilotResponse.ProtoReflect.Descriptor instead.
 func (*DismissPilotResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{23}
 }
 
 type ExportExecutionRequest struct {
@@ -1331,7 +1569,7 @@ type ExportExecutionRequest struct {
 
 func (x *ExportExecutionRequest) Reset() {
 	*x = ExportExecutionRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[19]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1343,7 +1581,7 @@ func (x *ExportExecutionRequest) String() string {
 func (*ExportExecutionRequest) ProtoMessage() {}
 
 func (x *ExportExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[19]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1356,7 +1594,7 @@ func (x *ExportExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportExecutionRequest.ProtoReflect.Descriptor instead.
 func (*ExportExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ExportExecutionRequest) GetExecutionId() string {
@@ -1385,7 +1623,7 @@ type ExecutionPart struct {
 
 func (x *ExecutionPart) Reset() {
 	*x = ExecutionPart{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[20]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1397,7 +1635,7 @@ func (x *ExecutionPart) String() string {
 func (*ExecutionPart) ProtoMessage() {}
 
 func (x *ExecutionPart) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[20]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1410,7 +1648,7 @@ func (x *ExecutionPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutionPart.ProtoReflect.Descriptor instead.
 func (*ExecutionPart) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExecutionPart) GetRecord() *Execution {
@@ -1443,7 +1681,7 @@ type ExportExecutionResponse struct {
 
 func (x *ExportExecutionResponse) Reset() {
 	*x = ExportExecutionResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[21]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1455,7 +1693,7 @@ func (x *ExportExecutionResponse) String() string {
 func (*ExportExecutionResponse) ProtoMessage() {}
 
 func (x *ExportExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[21]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1468,7 +1706,7 @@ func (x *ExportExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportExecutionResponse.ProtoReflect.Descriptor instead.
 func (*ExportExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExportExecutionResponse) GetPart() *ExecutionPart {
@@ -1487,7 +1725,7 @@ type ImportExecutionRequest struct {
 
 func (x *ImportExecutionRequest) Reset() {
 	*x = ImportExecutionRequest{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[22]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1499,7 +1737,7 @@ func (x *ImportExecutionRequest) String() string {
 func (*ImportExecutionRequest) ProtoMessage() {}
 
 func (x *ImportExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[22]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1512,7 +1750,7 @@ func (x *ImportExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportExecutionRequest.ProtoReflect.Descriptor instead.
 func (*ImportExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ImportExecutionRequest) GetPart() *ExecutionPart {
@@ -1530,7 +1768,7 @@ type ImportExecutionResponse struct {
 
 func (x *ImportExecutionResponse) Reset() {
 	*x = ImportExecutionResponse{}
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[23]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1780,7 @@ func (x *ImportExecutionResponse) String() string {
 func (*ImportExecutionResponse) ProtoMessage() {}
 
 func (x *ImportExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerpool_proto_msgTypes[23]
+	mi := &file_skerry_v1_runnerpool_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,19 +1793,39 @@ func (x *ImportExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportExecutionResponse.ProtoReflect.Descriptor instead.
 func (*ImportExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_runnerpool_proto_rawDescGZIP(), []int{28}
 }
 
 var File_skerry_v1_runnerpool_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\n" +
-	"\x1askerry/v1/runnerpool.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x13skerry/v1/npu.proto\x1a\x14skerry/v1/pool.proto\x1a\x1eskerry/v1/runnersettings.proto\"\xb7\x01\n" +
+	"\x1askerry/v1/runnerpool.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x13skerry/v1/npu.proto\x1a\x14skerry/v1/pool.proto\x1a\x1eskerry/v1/runnersettings.proto\"\xc2\x02\n" +
 	"\vHeldRequest\x122\n" +
 	"\x05shell\x18\x01 \x01(\v2\x1a.skerry.v1.RunShellRequestH\x00R\x05shell\x128\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.skerry.v1.RunCommandRequestH\x00R\acommand\x12/\n" +
-	"\x03job\x18\x03 \x01(\v2\x1b.skerry.v1.SubmitJobRequestH\x00R\x03jobB\t\n" +
-	"\arequest\"\xec\a\n" +
+	"\x03job\x18\x03 \x01(\v2\x1b.skerry.v1.SubmitJobRequestH\x00R\x03job\x12-\n" +
+	"\x06skills\x18\x04 \x01(\v2\x15.skerry.v1.HeldSkillsR\x06skills\x12\"\n" +
+	"\n" +
+	"job_config\x18\x05 \x01(\fH\x01R\tjobConfig\x88\x01\x01\x12'\n" +
+	"\x0fmanifest_digest\x18\x06 \x01(\tR\x0emanifestDigestB\t\n" +
+	"\arequestB\r\n" +
+	"\v_job_config\":\n" +
+	"\n" +
+	"HeldSkills\x12,\n" +
+	"\x06skills\x18\x01 \x03(\v2\x14.skerry.v1.HeldSkillR\x06skills\">\n" +
+	"\tHeldSkill\x12\x1d\n" +
+	"\n" +
+	"version_id\x18\x01 \x01(\tR\tversionId\x12\x12\n" +
+	"\x04tree\x18\x02 \x01(\tR\x04tree\"7\n" +
+	"\x14ReadJobConfigRequest\x12\x1f\n" +
+	"\vconfig_path\x18\x01 \x01(\tR\n" +
+	"configPath\"/\n" +
+	"\x15ReadJobConfigResponse\x12\x16\n" +
+	"\x06config\x18\x01 \x01(\fR\x06config\"H\n" +
+	"\x14SubmitHeldJobRequest\x120\n" +
+	"\arequest\x18\x01 \x01(\v2\x16.skerry.v1.HeldRequestR\arequest\"\x17\n" +
+	"\x15SubmitHeldJobResponse\"\xbd\a\n" +
 	"\x04Held\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
@@ -1605,12 +1863,8 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\brevision\x18\x1e \x01(\tR\brevision\x12\x18\n" +
 	"\acleanup\x18\x1f \x01(\bR\acleanup\x12\x14\n" +
 	"\x05joins\x18  \x01(\bR\x05joins\x12-\n" +
-	"\x12shared_environment\x18! \x01(\tR\x11sharedEnvironment\x12-\n" +
-	"\x06skills\x18\" \x01(\v2\x15.skerry.v1.HeldSkillsR\x06skillsB\v\n" +
-	"\t_defaults\"(\n" +
-	"\n" +
-	"HeldSkills\x12\x1a\n" +
-	"\bversions\x18\x01 \x03(\tR\bversions\"m\n" +
+	"\x12shared_environment\x18! \x01(\tR\x11sharedEnvironmentB\v\n" +
+	"\t_defaults\"m\n" +
 	"\x14HoldExecutionRequest\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.skerry.v1.HeldR\x04held\x120\n" +
 	"\arequest\x18\x02 \x01(\v2\x16.skerry.v1.HeldRequestR\arequest\"\x88\x01\n" +
@@ -1679,7 +1933,10 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"AssignHeld\x12\x1c.skerry.v1.AssignHeldRequest\x1a\x1d.skerry.v1.AssignHeldResponse\x12@\n" +
 	"\aEndHeld\x12\x19.skerry.v1.EndHeldRequest\x1a\x1a.skerry.v1.EndHeldResponse2i\n" +
 	"\x10HomeSpaceService\x12U\n" +
-	"\x0eCheckHomeSpace\x12 .skerry.v1.CheckHomeSpaceRequest\x1a!.skerry.v1.CheckHomeSpaceResponse2\xe6\x02\n" +
+	"\x0eCheckHomeSpace\x12 .skerry.v1.CheckHomeSpaceRequest\x1a!.skerry.v1.CheckHomeSpaceResponse2\xb8\x01\n" +
+	"\x0eHeldJobService\x12R\n" +
+	"\rReadJobConfig\x12\x1f.skerry.v1.ReadJobConfigRequest\x1a .skerry.v1.ReadJobConfigResponse\x12R\n" +
+	"\rSubmitHeldJob\x12\x1f.skerry.v1.SubmitHeldJobRequest\x1a .skerry.v1.SubmitHeldJobResponse2\xe6\x02\n" +
 	"\x13PilotControlService\x12F\n" +
 	"\tPollPilot\x12\x1b.skerry.v1.PollPilotRequest\x1a\x1c.skerry.v1.PollPilotResponse\x12O\n" +
 	"\fDismissPilot\x12\x1e.skerry.v1.DismissPilotRequest\x1a\x1f.skerry.v1.DismissPilotResponse\x12Z\n" +
@@ -1698,88 +1955,99 @@ func file_skerry_v1_runnerpool_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runnerpool_proto_rawDescData
 }
 
-var file_skerry_v1_runnerpool_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_skerry_v1_runnerpool_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_skerry_v1_runnerpool_proto_goTypes = []any{
 	(*HeldRequest)(nil),             // 0: skerry.v1.HeldRequest
-	(*Held)(nil),                    // 1: skerry.v1.Held
-	(*HeldSkills)(nil),              // 2: skerry.v1.HeldSkills
-	(*HoldExecutionRequest)(nil),    // 3: skerry.v1.HoldExecutionRequest
-	(*HoldExecutionResponse)(nil),   // 4: skerry.v1.HoldExecutionResponse
-	(*ListHeldRequest)(nil),         // 5: skerry.v1.ListHeldRequest
-	(*ListHeldResponse)(nil),        // 6: skerry.v1.ListHeldResponse
-	(*AssignHeldRequest)(nil),       // 7: skerry.v1.AssignHeldRequest
-	(*AssignHeldResponse)(nil),      // 8: skerry.v1.AssignHeldResponse
-	(*EndHeldRequest)(nil),          // 9: skerry.v1.EndHeldRequest
-	(*EndHeldResponse)(nil),         // 10: skerry.v1.EndHeldResponse
-	(*CheckHomeSpaceRequest)(nil),   // 11: skerry.v1.CheckHomeSpaceRequest
-	(*CheckHomeSpaceResponse)(nil),  // 12: skerry.v1.CheckHomeSpaceResponse
-	(*PollPilotRequest)(nil),        // 13: skerry.v1.PollPilotRequest
-	(*PollPilotResponse)(nil),       // 14: skerry.v1.PollPilotResponse
-	(*EndedExecution)(nil),          // 15: skerry.v1.EndedExecution
-	(*Allocation)(nil),              // 16: skerry.v1.Allocation
-	(*DismissPilotRequest)(nil),     // 17: skerry.v1.DismissPilotRequest
-	(*DismissPilotResponse)(nil),    // 18: skerry.v1.DismissPilotResponse
-	(*ExportExecutionRequest)(nil),  // 19: skerry.v1.ExportExecutionRequest
-	(*ExecutionPart)(nil),           // 20: skerry.v1.ExecutionPart
-	(*ExportExecutionResponse)(nil), // 21: skerry.v1.ExportExecutionResponse
-	(*ImportExecutionRequest)(nil),  // 22: skerry.v1.ImportExecutionRequest
-	(*ImportExecutionResponse)(nil), // 23: skerry.v1.ImportExecutionResponse
-	(*RunShellRequest)(nil),         // 24: skerry.v1.RunShellRequest
-	(*RunCommandRequest)(nil),       // 25: skerry.v1.RunCommandRequest
-	(*SubmitJobRequest)(nil),        // 26: skerry.v1.SubmitJobRequest
-	(*CommandSettings)(nil),         // 27: skerry.v1.CommandSettings
-	(*SettingsReport)(nil),          // 28: skerry.v1.SettingsReport
-	(*Verdict)(nil),                 // 29: skerry.v1.Verdict
-	(*PoolProblem)(nil),             // 30: skerry.v1.PoolProblem
-	(*timestamppb.Timestamp)(nil),   // 31: google.protobuf.Timestamp
-	(*Execution)(nil),               // 32: skerry.v1.Execution
+	(*HeldSkills)(nil),              // 1: skerry.v1.HeldSkills
+	(*HeldSkill)(nil),               // 2: skerry.v1.HeldSkill
+	(*ReadJobConfigRequest)(nil),    // 3: skerry.v1.ReadJobConfigRequest
+	(*ReadJobConfigResponse)(nil),   // 4: skerry.v1.ReadJobConfigResponse
+	(*SubmitHeldJobRequest)(nil),    // 5: skerry.v1.SubmitHeldJobRequest
+	(*SubmitHeldJobResponse)(nil),   // 6: skerry.v1.SubmitHeldJobResponse
+	(*Held)(nil),                    // 7: skerry.v1.Held
+	(*HoldExecutionRequest)(nil),    // 8: skerry.v1.HoldExecutionRequest
+	(*HoldExecutionResponse)(nil),   // 9: skerry.v1.HoldExecutionResponse
+	(*ListHeldRequest)(nil),         // 10: skerry.v1.ListHeldRequest
+	(*ListHeldResponse)(nil),        // 11: skerry.v1.ListHeldResponse
+	(*AssignHeldRequest)(nil),       // 12: skerry.v1.AssignHeldRequest
+	(*AssignHeldResponse)(nil),      // 13: skerry.v1.AssignHeldResponse
+	(*EndHeldRequest)(nil),          // 14: skerry.v1.EndHeldRequest
+	(*EndHeldResponse)(nil),         // 15: skerry.v1.EndHeldResponse
+	(*CheckHomeSpaceRequest)(nil),   // 16: skerry.v1.CheckHomeSpaceRequest
+	(*CheckHomeSpaceResponse)(nil),  // 17: skerry.v1.CheckHomeSpaceResponse
+	(*PollPilotRequest)(nil),        // 18: skerry.v1.PollPilotRequest
+	(*PollPilotResponse)(nil),       // 19: skerry.v1.PollPilotResponse
+	(*EndedExecution)(nil),          // 20: skerry.v1.EndedExecution
+	(*Allocation)(nil),              // 21: skerry.v1.Allocation
+	(*DismissPilotRequest)(nil),     // 22: skerry.v1.DismissPilotRequest
+	(*DismissPilotResponse)(nil),    // 23: skerry.v1.DismissPilotResponse
+	(*ExportExecutionRequest)(nil),  // 24: skerry.v1.ExportExecutionRequest
+	(*ExecutionPart)(nil),           // 25: skerry.v1.ExecutionPart
+	(*ExportExecutionResponse)(nil), // 26: skerry.v1.ExportExecutionResponse
+	(*ImportExecutionRequest)(nil),  // 27: skerry.v1.ImportExecutionRequest
+	(*ImportExecutionResponse)(nil), // 28: skerry.v1.ImportExecutionResponse
+	(*RunShellRequest)(nil),         // 29: skerry.v1.RunShellRequest
+	(*RunCommandRequest)(nil),       // 30: skerry.v1.RunCommandRequest
+	(*SubmitJobRequest)(nil),        // 31: skerry.v1.SubmitJobRequest
+	(*CommandSettings)(nil),         // 32: skerry.v1.CommandSettings
+	(*SettingsReport)(nil),          // 33: skerry.v1.SettingsReport
+	(*Verdict)(nil),                 // 34: skerry.v1.Verdict
+	(*PoolProblem)(nil),             // 35: skerry.v1.PoolProblem
+	(*timestamppb.Timestamp)(nil),   // 36: google.protobuf.Timestamp
+	(*Execution)(nil),               // 37: skerry.v1.Execution
 }
 var file_skerry_v1_runnerpool_proto_depIdxs = []int32{
-	24, // 0: skerry.v1.HeldRequest.shell:type_name -> skerry.v1.RunShellRequest
-	25, // 1: skerry.v1.HeldRequest.command:type_name -> skerry.v1.RunCommandRequest
-	26, // 2: skerry.v1.HeldRequest.job:type_name -> skerry.v1.SubmitJobRequest
-	27, // 3: skerry.v1.Held.settings:type_name -> skerry.v1.CommandSettings
-	2,  // 4: skerry.v1.Held.skills:type_name -> skerry.v1.HeldSkills
-	1,  // 5: skerry.v1.HoldExecutionRequest.held:type_name -> skerry.v1.Held
-	0,  // 6: skerry.v1.HoldExecutionRequest.request:type_name -> skerry.v1.HeldRequest
-	27, // 7: skerry.v1.HoldExecutionResponse.settings:type_name -> skerry.v1.CommandSettings
-	1,  // 8: skerry.v1.ListHeldResponse.held:type_name -> skerry.v1.Held
-	0,  // 9: skerry.v1.AssignHeldResponse.request:type_name -> skerry.v1.HeldRequest
-	28, // 10: skerry.v1.AssignHeldResponse.settings:type_name -> skerry.v1.SettingsReport
-	29, // 11: skerry.v1.EndHeldRequest.verdict:type_name -> skerry.v1.Verdict
-	16, // 12: skerry.v1.PollPilotRequest.known:type_name -> skerry.v1.Allocation
-	30, // 13: skerry.v1.PollPilotRequest.leave:type_name -> skerry.v1.PoolProblem
-	16, // 14: skerry.v1.PollPilotResponse.allocation:type_name -> skerry.v1.Allocation
-	15, // 15: skerry.v1.PollPilotResponse.ended:type_name -> skerry.v1.EndedExecution
-	31, // 16: skerry.v1.Allocation.expires:type_name -> google.protobuf.Timestamp
-	31, // 17: skerry.v1.Allocation.cutoff:type_name -> google.protobuf.Timestamp
-	30, // 18: skerry.v1.Allocation.leaving:type_name -> skerry.v1.PoolProblem
-	32, // 19: skerry.v1.ExecutionPart.record:type_name -> skerry.v1.Execution
-	20, // 20: skerry.v1.ExportExecutionResponse.part:type_name -> skerry.v1.ExecutionPart
-	20, // 21: skerry.v1.ImportExecutionRequest.part:type_name -> skerry.v1.ExecutionPart
-	3,  // 22: skerry.v1.HoldControlService.HoldExecution:input_type -> skerry.v1.HoldExecutionRequest
-	5,  // 23: skerry.v1.HoldControlService.ListHeld:input_type -> skerry.v1.ListHeldRequest
-	7,  // 24: skerry.v1.HoldControlService.AssignHeld:input_type -> skerry.v1.AssignHeldRequest
-	9,  // 25: skerry.v1.HoldControlService.EndHeld:input_type -> skerry.v1.EndHeldRequest
-	11, // 26: skerry.v1.HomeSpaceService.CheckHomeSpace:input_type -> skerry.v1.CheckHomeSpaceRequest
-	13, // 27: skerry.v1.PilotControlService.PollPilot:input_type -> skerry.v1.PollPilotRequest
-	17, // 28: skerry.v1.PilotControlService.DismissPilot:input_type -> skerry.v1.DismissPilotRequest
-	19, // 29: skerry.v1.PilotControlService.ExportExecution:input_type -> skerry.v1.ExportExecutionRequest
-	22, // 30: skerry.v1.PilotControlService.ImportExecution:input_type -> skerry.v1.ImportExecutionRequest
-	4,  // 31: skerry.v1.HoldControlService.HoldExecution:output_type -> skerry.v1.HoldExecutionResponse
-	6,  // 32: skerry.v1.HoldControlService.ListHeld:output_type -> skerry.v1.ListHeldResponse
-	8,  // 33: skerry.v1.HoldControlService.AssignHeld:output_type -> skerry.v1.AssignHeldResponse
-	10, // 34: skerry.v1.HoldControlService.EndHeld:output_type -> skerry.v1.EndHeldResponse
-	12, // 35: skerry.v1.HomeSpaceService.CheckHomeSpace:output_type -> skerry.v1.CheckHomeSpaceResponse
-	14, // 36: skerry.v1.PilotControlService.PollPilot:output_type -> skerry.v1.PollPilotResponse
-	18, // 37: skerry.v1.PilotControlService.DismissPilot:output_type -> skerry.v1.DismissPilotResponse
-	21, // 38: skerry.v1.PilotControlService.ExportExecution:output_type -> skerry.v1.ExportExecutionResponse
-	23, // 39: skerry.v1.PilotControlService.ImportExecution:output_type -> skerry.v1.ImportExecutionResponse
-	31, // [31:40] is the sub-list for method output_type
-	22, // [22:31] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	29, // 0: skerry.v1.HeldRequest.shell:type_name -> skerry.v1.RunShellRequest
+	30, // 1: skerry.v1.HeldRequest.command:type_name -> skerry.v1.RunCommandRequest
+	31, // 2: skerry.v1.HeldRequest.job:type_name -> skerry.v1.SubmitJobRequest
+	1,  // 3: skerry.v1.HeldRequest.skills:type_name -> skerry.v1.HeldSkills
+	2,  // 4: skerry.v1.HeldSkills.skills:type_name -> skerry.v1.HeldSkill
+	0,  // 5: skerry.v1.SubmitHeldJobRequest.request:type_name -> skerry.v1.HeldRequest
+	32, // 6: skerry.v1.Held.settings:type_name -> skerry.v1.CommandSettings
+	7,  // 7: skerry.v1.HoldExecutionRequest.held:type_name -> skerry.v1.Held
+	0,  // 8: skerry.v1.HoldExecutionRequest.request:type_name -> skerry.v1.HeldRequest
+	32, // 9: skerry.v1.HoldExecutionResponse.settings:type_name -> skerry.v1.CommandSettings
+	7,  // 10: skerry.v1.ListHeldResponse.held:type_name -> skerry.v1.Held
+	0,  // 11: skerry.v1.AssignHeldResponse.request:type_name -> skerry.v1.HeldRequest
+	33, // 12: skerry.v1.AssignHeldResponse.settings:type_name -> skerry.v1.SettingsReport
+	34, // 13: skerry.v1.EndHeldRequest.verdict:type_name -> skerry.v1.Verdict
+	21, // 14: skerry.v1.PollPilotRequest.known:type_name -> skerry.v1.Allocation
+	35, // 15: skerry.v1.PollPilotRequest.leave:type_name -> skerry.v1.PoolProblem
+	21, // 16: skerry.v1.PollPilotResponse.allocation:type_name -> skerry.v1.Allocation
+	20, // 17: skerry.v1.PollPilotResponse.ended:type_name -> skerry.v1.EndedExecution
+	36, // 18: skerry.v1.Allocation.expires:type_name -> google.protobuf.Timestamp
+	36, // 19: skerry.v1.Allocation.cutoff:type_name -> google.protobuf.Timestamp
+	35, // 20: skerry.v1.Allocation.leaving:type_name -> skerry.v1.PoolProblem
+	37, // 21: skerry.v1.ExecutionPart.record:type_name -> skerry.v1.Execution
+	25, // 22: skerry.v1.ExportExecutionResponse.part:type_name -> skerry.v1.ExecutionPart
+	25, // 23: skerry.v1.ImportExecutionRequest.part:type_name -> skerry.v1.ExecutionPart
+	8,  // 24: skerry.v1.HoldControlService.HoldExecution:input_type -> skerry.v1.HoldExecutionRequest
+	10, // 25: skerry.v1.HoldControlService.ListHeld:input_type -> skerry.v1.ListHeldRequest
+	12, // 26: skerry.v1.HoldControlService.AssignHeld:input_type -> skerry.v1.AssignHeldRequest
+	14, // 27: skerry.v1.HoldControlService.EndHeld:input_type -> skerry.v1.EndHeldRequest
+	16, // 28: skerry.v1.HomeSpaceService.CheckHomeSpace:input_type -> skerry.v1.CheckHomeSpaceRequest
+	3,  // 29: skerry.v1.HeldJobService.ReadJobConfig:input_type -> skerry.v1.ReadJobConfigRequest
+	5,  // 30: skerry.v1.HeldJobService.SubmitHeldJob:input_type -> skerry.v1.SubmitHeldJobRequest
+	18, // 31: skerry.v1.PilotControlService.PollPilot:input_type -> skerry.v1.PollPilotRequest
+	22, // 32: skerry.v1.PilotControlService.DismissPilot:input_type -> skerry.v1.DismissPilotRequest
+	24, // 33: skerry.v1.PilotControlService.ExportExecution:input_type -> skerry.v1.ExportExecutionRequest
+	27, // 34: skerry.v1.PilotControlService.ImportExecution:input_type -> skerry.v1.ImportExecutionRequest
+	9,  // 35: skerry.v1.HoldControlService.HoldExecution:output_type -> skerry.v1.HoldExecutionResponse
+	11, // 36: skerry.v1.HoldControlService.ListHeld:output_type -> skerry.v1.ListHeldResponse
+	13, // 37: skerry.v1.HoldControlService.AssignHeld:output_type -> skerry.v1.AssignHeldResponse
+	15, // 38: skerry.v1.HoldControlService.EndHeld:output_type -> skerry.v1.EndHeldResponse
+	17, // 39: skerry.v1.HomeSpaceService.CheckHomeSpace:output_type -> skerry.v1.CheckHomeSpaceResponse
+	4,  // 40: skerry.v1.HeldJobService.ReadJobConfig:output_type -> skerry.v1.ReadJobConfigResponse
+	6,  // 41: skerry.v1.HeldJobService.SubmitHeldJob:output_type -> skerry.v1.SubmitHeldJobResponse
+	19, // 42: skerry.v1.PilotControlService.PollPilot:output_type -> skerry.v1.PollPilotResponse
+	23, // 43: skerry.v1.PilotControlService.DismissPilot:output_type -> skerry.v1.DismissPilotResponse
+	26, // 44: skerry.v1.PilotControlService.ExportExecution:output_type -> skerry.v1.ExportExecutionResponse
+	28, // 45: skerry.v1.PilotControlService.ImportExecution:output_type -> skerry.v1.ImportExecutionResponse
+	35, // [35:46] is the sub-list for method output_type
+	24, // [24:35] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerpool_proto_init() }
@@ -1796,16 +2064,16 @@ func file_skerry_v1_runnerpool_proto_init() {
 		(*HeldRequest_Command)(nil),
 		(*HeldRequest_Job)(nil),
 	}
-	file_skerry_v1_runnerpool_proto_msgTypes[1].OneofWrappers = []any{}
+	file_skerry_v1_runnerpool_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runnerpool_proto_rawDesc), len(file_skerry_v1_runnerpool_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   29,
 			NumExtensions: 0,
-			NumServices:   3,
+			NumServices:   4,
 		},
 		GoTypes:           file_skerry_v1_runnerpool_proto_goTypes,
 		DependencyIndexes: file_skerry_v1_runnerpool_proto_depIdxs,

@@ -73,6 +73,7 @@ func (c *Router) JoinGang(ctx context.Context, runner, id string, join *skerryv1
 		return err
 	}
 	to.execution = id
+	to.heldSkills = join.GetRequest().GetSkills()
 	var command any
 	switch r := join.GetRequest().GetRequest().(type) {
 	case *skerryv1.HeldRequest_Shell:

@@ -43,11 +43,15 @@ func homeRefusesInstances(directory links.Directory, ws *raftlogv1.Workspace) bo
 // imageHome returns the home of a visiting workspace, if a command with these settings gets its image from there.
 // It returns "" if the home can never run the command. A home that is too old to report settings may be able to.
 func imageHome(directory links.Directory, ws *raftlogv1.Workspace, settings *skerryv1.CommandSettings) string {
-	resolved := settings != nil && !visit.OnlyOwner(settings)
-	if resolved || HomeLimits(directory, ws) == nil {
+	if resolvedByHome(settings) || HomeLimits(directory, ws) == nil {
 		return ws.GetVisitHome()
 	}
 	return ""
+}
+
+// resolvedByHome is false for the settings of a command that its home can never run, or whose home is too old.
+func resolvedByHome(settings *skerryv1.CommandSettings) bool {
+	return settings != nil && !visit.OnlyOwner(settings)
 }
 
 func (t Target) addHomeSettings(h http.Header) {

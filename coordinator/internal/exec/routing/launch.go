@@ -177,7 +177,7 @@ func (x runnerExecutor) start(ctx context.Context, l launch) (*started, error) {
 			need.Revision, refusal = x.router.environments().headOf(inGate, *l.environment())
 		}
 		if refusal == nil {
-			need.Skills, refusal = to.selectSkills(inGate, l)
+			refusal = x.holdInputs(inGate, l, to, need)
 		}
 		leave()
 		return x.hold(ctx, l, to.Workspace, need, refusal)

@@ -140,7 +140,7 @@ func (c ExecutionRouter) readHeld(ctx context.Context, ws *raftlogv1.Workspace, 
 
 // SendHeld starts a held execution on the runner that has its workspace. ctx has the
 // identity of the agent that submitted it. Without terms, that runner's settings apply.
-func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, held *skerryv1.Held, req *skerryv1.HeldRequest, terms *skerryv1.HomeTerms) error {
+func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, req *skerryv1.HeldRequest, terms *skerryv1.HomeTerms) error {
 	to, err := c.enter(ctx, ws)
 	if err != nil {
 		return err
@@ -161,10 +161,15 @@ func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, held *sk
 	if *env, err = c.environments().usedEnvironmentID(ctx, l.prefix+"environmentId", *env, l.Request); err != nil {
 		return err
 	}
-	to.execution = held.GetId()
-	to.heldSkills = held.GetSkills()
+	to.execution = id
+	to.heldSkills = req.GetSkills()
 	to.terms = terms
 	to.ImageHome = imageHome(c.Links, to.Workspace, terms.GetSettings())
+	// A join, and a command that its home can never run, could not wait for the home's copy of a skill.
+	to.needsAllSkills = resolvedByHome(terms.GetSettings()) && l.options().GetJoin() == ""
+	if req.GetJob() != nil {
+		return l.sendHeldJob(ctx, to)
+	}
 	_, err = l.send(ctx, to, keyed)
 	return err
 }

@@ -6,25 +6,27 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/api/visit"
 	"skerry.internal/internal/format/skillpack"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// Skills supplies a project's published skills, or those in an artifact if one is named.
+// Skills supplies skills to runners.
 type Skills interface {
-	// Select returns those that a command would get now.
-	Select(ctx context.Context, project, artifact string) (*skerryv1.HeldSkills, error)
-	// Mount prepares them on a runner. It returns the value of HeaderSkills, which is empty if there are none.
-	// selected is an earlier result of Select, or nil.
-	Mount(ctx context.Context, to Target, project, artifact string, selected *skerryv1.HeldSkills) (string, error)
+	// Current returns the latest versions of what a request selects.
+	Current(ctx context.Context, req SkillRequest) ([]*skerryv1.HeldSkill, error)
+	// Mount prepares them on a runner. It returns the value of HeaderSkills, which is empty if there are none,
+	// and what that set has. mounted is nil if the runner is too old for skills.
+	Mount(ctx context.Context, to Target, req SkillRequest) (set string, mounted *skerryv1.HeldSkills, err error)
 }
 
-// selectSkills returns nil for a launch that gets no skills.
-func (t Target) selectSkills(ctx context.Context, l launch) (*skerryv1.HeldSkills, error) {
-	if l.body.GetJob() != nil || t.skills == nil {
-		return nil, nil
-	}
-	return t.skills.Select(ctx, t.project, l.options().GetSkillsArtifact())
+// SkillRequest selects a project's published skills, or those in an artifact if one is named.
+type SkillRequest struct {
+	Project, Artifact string
+	// Held, if set, is an earlier result of Mount. It replaces the current versions.
+	Held *skerryv1.HeldSkills
+	// NeedsAll makes a held skill that is unavailable an error.
+	NeedsAll bool
 }
 
 // mountSkills sets HeaderSkills for a command, and for a read below /skills.
@@ -39,7 +41,10 @@ func (t Target) mountSkills(ctx context.Context, h http.Header, options proto.Me
 	if !needed || t.skills == nil {
 		return nil
 	}
-	set, err := t.skills.Mount(ctx, t, t.project, artifact, t.heldSkills)
+	set, mounted, err := t.skills.Mount(ctx, t, SkillRequest{Project: t.project, Artifact: artifact, Held: t.heldSkills, NeedsAll: t.needsAllSkills})
+	if run, _ := options.(*skerryv1.RunOptions); run.GetNodes() > 1 && mounted != nil {
+		visit.WriteSkills(h, mounted)
+	}
 	if set != "" {
 		h.Set(skerryv1.HeaderSkills, set)
 	}

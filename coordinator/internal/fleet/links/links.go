@@ -62,6 +62,7 @@ type Link struct {
 	Reclaim      rpc.ReclaimControlServiceClient
 	Held         rpc.HoldControlServiceClient
 	HomeSpace    rpc.HomeSpaceServiceClient
+	HeldJobs     rpc.HeldJobServiceClient
 	Pilot        rpc.PilotControlServiceClient
 	Gangs        rpc.GangControlServiceClient
 
@@ -168,6 +169,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		Transfers:    rpc.NewTransferControlServiceClient(conn, link.BaseURL, opts...),
 		Reclaim:      rpc.NewReclaimControlServiceClient(conn, link.BaseURL, opts...),
 		Held:         rpc.NewHoldControlServiceClient(conn, link.BaseURL, opts...),
+		HeldJobs:     rpc.NewHeldJobServiceClient(conn, link.BaseURL, opts...),
 		HomeSpace:    rpc.NewHomeSpaceServiceClient(conn, link.BaseURL, opts...),
 		Pilot:        rpc.NewPilotControlServiceClient(conn, link.BaseURL, opts...),
 		Gangs:        rpc.NewGangControlServiceClient(conn, link.BaseURL, opts...),

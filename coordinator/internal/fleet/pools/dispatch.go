@@ -79,7 +79,7 @@ func (d *dispatcher) sendAsAgent(ctx context.Context, e *entry, ws *raftlogv1.Wo
 	if refusal := d.checkQuota(ctx, procedure, message); refusal != nil {
 		return false, refusal
 	}
-	return true, d.router.SendHeld(ctx, ws, e.Held, req, d.finder.terms(caller, ws, e.Held, assigned.GetSettings()))
+	return true, d.router.SendHeld(ctx, ws, e.GetId(), req, d.finder.terms(caller, ws, e.Held, assigned.GetSettings()))
 }
 
 // callerOf returns the identity that submitted e, with the defaults that it had then.

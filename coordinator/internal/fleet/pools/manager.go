@@ -29,7 +29,7 @@ type workspaces interface {
 }
 
 type router interface {
-	SendHeld(ctx context.Context, ws *raftlogv1.Workspace, held *skerryv1.Held, req *skerryv1.HeldRequest, terms *skerryv1.HomeTerms) error
+	SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, req *skerryv1.HeldRequest, terms *skerryv1.HomeTerms) error
 	SupplyImage(ctx context.Context, ws *raftlogv1.Workspace, image string, terms *skerryv1.HomeTerms) error
 	LiveWorkspace(ctx context.Context, ws *raftlogv1.Workspace, wait time.Duration) *skerryv1.Workspace
 }

@@ -29,7 +29,7 @@ const (
 	summonWait = 10 * time.Second
 	// wishLife is how long such a call creates demand after it was last made.
 	wishLife = 10 * time.Minute
-	// maxNeed limits what the leader keeps of a request, in bytes. A project's skills have their own limit.
+	// maxNeed limits what the leader keeps of a request, in bytes.
 	maxNeed = 20 << 10
 )
 
@@ -59,7 +59,7 @@ func (s *Submitter) Submit(ctx context.Context, ws *raftlogv1.Workspace, req *sk
 func (s *Submitter) hold(ctx context.Context, ws *raftlogv1.Workspace, req *skerryv1.HoldExecutionRequest, refusal error, onlyKnown string, until time.Time) (string, error) {
 	id, h := auth.Caller(ctx), req.GetHeld()
 	h.Agent, h.Workspace, h.TokenId, h.Delegated = ws.GetAgent(), ws.GetId(), id.TokenID, id.Delegated
-	if proto.Size(h)-proto.Size(h.GetSkills()) > maxNeed {
+	if proto.Size(h) > maxNeed {
 		return "", problem.Limit("volumes", "20 KiB with the runner selector and the other names of the request", "name fewer or shorter ones")
 	}
 	l, err := s.queue.open(ctx, journalOf(s.store.Read(), ws))

@@ -25,6 +25,8 @@ const (
 	HoldControlServiceName = "skerry.v1.HoldControlService"
 	// HomeSpaceServiceName is the fully-qualified name of the HomeSpaceService service.
 	HomeSpaceServiceName = "skerry.v1.HomeSpaceService"
+	// HeldJobServiceName is the fully-qualified name of the HeldJobService service.
+	HeldJobServiceName = "skerry.v1.HeldJobService"
 	// PilotControlServiceName is the fully-qualified name of the PilotControlService service.
 	PilotControlServiceName = "skerry.v1.PilotControlService"
 )
@@ -52,6 +54,12 @@ const (
 	// HomeSpaceServiceCheckHomeSpaceProcedure is the fully-qualified name of the HomeSpaceService's
 	// CheckHomeSpace RPC.
 	HomeSpaceServiceCheckHomeSpaceProcedure = "/skerry.v1.HomeSpaceService/CheckHomeSpace"
+	// HeldJobServiceReadJobConfigProcedure is the fully-qualified name of the HeldJobService's
+	// ReadJobConfig RPC.
+	HeldJobServiceReadJobConfigProcedure = "/skerry.v1.HeldJobService/ReadJobConfig"
+	// HeldJobServiceSubmitHeldJobProcedure is the fully-qualified name of the HeldJobService's
+	// SubmitHeldJob RPC.
+	HeldJobServiceSubmitHeldJobProcedure = "/skerry.v1.HeldJobService/SubmitHeldJob"
 	// PilotControlServicePollPilotProcedure is the fully-qualified name of the PilotControlService's
 	// PollPilot RPC.
 	PilotControlServicePollPilotProcedure = "/skerry.v1.PilotControlService/PollPilot"
@@ -294,6 +302,106 @@ type UnimplementedHomeSpaceServiceHandler struct{}
 
 func (UnimplementedHomeSpaceServiceHandler) CheckHomeSpace(context.Context, *connect.Request[v1.CheckHomeSpaceRequest]) (*connect.Response[v1.CheckHomeSpaceResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.HomeSpaceService.CheckHomeSpace is not implemented"))
+}
+
+// HeldJobServiceClient is a client for the skerry.v1.HeldJobService service.
+type HeldJobServiceClient interface {
+	// ReadJobConfig reads a job's config from the workspace, without checking it against a workload.
+	ReadJobConfig(context.Context, *connect.Request[v1.ReadJobConfigRequest]) (*connect.Response[v1.ReadJobConfigResponse], error)
+	// SubmitHeldJob is SubmitJob with the config and the manifest of the job's acceptance.
+	SubmitHeldJob(context.Context, *connect.Request[v1.SubmitHeldJobRequest]) (*connect.Response[v1.SubmitHeldJobResponse], error)
+}
+
+// NewHeldJobServiceClient constructs a client for the skerry.v1.HeldJobService service. By default,
+// it uses the Connect protocol with the binary Protobuf Codec, asks for gzipped responses, and
+// sends uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the connect.WithGRPC()
+// or connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewHeldJobServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) HeldJobServiceClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	heldJobServiceMethods := v1.File_skerry_v1_runnerpool_proto.Services().ByName("HeldJobService").Methods()
+	return &heldJobServiceClient{
+		readJobConfig: connect.NewClient[v1.ReadJobConfigRequest, v1.ReadJobConfigResponse](
+			httpClient,
+			baseURL+HeldJobServiceReadJobConfigProcedure,
+			connect.WithSchema(heldJobServiceMethods.ByName("ReadJobConfig")),
+			connect.WithClientOptions(opts...),
+		),
+		submitHeldJob: connect.NewClient[v1.SubmitHeldJobRequest, v1.SubmitHeldJobResponse](
+			httpClient,
+			baseURL+HeldJobServiceSubmitHeldJobProcedure,
+			connect.WithSchema(heldJobServiceMethods.ByName("SubmitHeldJob")),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// heldJobServiceClient implements HeldJobServiceClient.
+type heldJobServiceClient struct {
+	readJobConfig *connect.Client[v1.ReadJobConfigRequest, v1.ReadJobConfigResponse]
+	submitHeldJob *connect.Client[v1.SubmitHeldJobRequest, v1.SubmitHeldJobResponse]
+}
+
+// ReadJobConfig calls skerry.v1.HeldJobService.ReadJobConfig.
+func (c *heldJobServiceClient) ReadJobConfig(ctx context.Context, req *connect.Request[v1.ReadJobConfigRequest]) (*connect.Response[v1.ReadJobConfigResponse], error) {
+	return c.readJobConfig.CallUnary(ctx, req)
+}
+
+// SubmitHeldJob calls skerry.v1.HeldJobService.SubmitHeldJob.
+func (c *heldJobServiceClient) SubmitHeldJob(ctx context.Context, req *connect.Request[v1.SubmitHeldJobRequest]) (*connect.Response[v1.SubmitHeldJobResponse], error) {
+	return c.submitHeldJob.CallUnary(ctx, req)
+}
+
+// HeldJobServiceHandler is an implementation of the skerry.v1.HeldJobService service.
+type HeldJobServiceHandler interface {
+	// ReadJobConfig reads a job's config from the workspace, without checking it against a workload.
+	ReadJobConfig(context.Context, *connect.Request[v1.ReadJobConfigRequest]) (*connect.Response[v1.ReadJobConfigResponse], error)
+	// SubmitHeldJob is SubmitJob with the config and the manifest of the job's acceptance.
+	SubmitHeldJob(context.Context, *connect.Request[v1.SubmitHeldJobRequest]) (*connect.Response[v1.SubmitHeldJobResponse], error)
+}
+
+// NewHeldJobServiceHandler builds an HTTP handler from the service implementation. It returns the
+// path on which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewHeldJobServiceHandler(svc HeldJobServiceHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	heldJobServiceMethods := v1.File_skerry_v1_runnerpool_proto.Services().ByName("HeldJobService").Methods()
+	heldJobServiceReadJobConfigHandler := connect.NewUnaryHandler(
+		HeldJobServiceReadJobConfigProcedure,
+		svc.ReadJobConfig,
+		connect.WithSchema(heldJobServiceMethods.ByName("ReadJobConfig")),
+		connect.WithHandlerOptions(opts...),
+	)
+	heldJobServiceSubmitHeldJobHandler := connect.NewUnaryHandler(
+		HeldJobServiceSubmitHeldJobProcedure,
+		svc.SubmitHeldJob,
+		connect.WithSchema(heldJobServiceMethods.ByName("SubmitHeldJob")),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/skerry.v1.HeldJobService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case HeldJobServiceReadJobConfigProcedure:
+			heldJobServiceReadJobConfigHandler.ServeHTTP(w, r)
+		case HeldJobServiceSubmitHeldJobProcedure:
+			heldJobServiceSubmitHeldJobHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedHeldJobServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedHeldJobServiceHandler struct{}
+
+func (UnimplementedHeldJobServiceHandler) ReadJobConfig(context.Context, *connect.Request[v1.ReadJobConfigRequest]) (*connect.Response[v1.ReadJobConfigResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.HeldJobService.ReadJobConfig is not implemented"))
+}
+
+func (UnimplementedHeldJobServiceHandler) SubmitHeldJob(context.Context, *connect.Request[v1.SubmitHeldJobRequest]) (*connect.Response[v1.SubmitHeldJobResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.HeldJobService.SubmitHeldJob is not implemented"))
 }
 
 // PilotControlServiceClient is a client for the skerry.v1.PilotControlService service.

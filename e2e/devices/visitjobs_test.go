@@ -1,0 +1,99 @@
+package devices
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// writeShow writes a workload that prints a word and its config.
+func writeShow(t *testing.T, dir, word, description string) {
+	t.Helper()
+	devtest.WriteFile(t, filepath.Join(dir, "show.yaml"), `id: show.v1
+label: Show
+description: `+description+`
+argv: [/bin/sh, -c, "echo `+word+`; cat $$0", "${config}"]
+chips: {count: 1}
+time_limit: 1m
+config: {required: true, schema: {type: object}}
+`)
+}
+
+// showRunner is the configuration of a runner with one chip and the workloads in dir.
+func showRunner(dir string) string {
+	return "npu: {drivers: [fake], fake: 1, workloads: " + dir + "}\n"
+}
+
+func submitShow(t *testing.T, m *devtest.Mover, config string) *skerryv1.Execution {
+	t.Helper()
+	m.Prints(t, devtest.Beside(), "echo '"+config+"' > c.json", "")
+	return m.Submit(t, &skerryv1.SubmitJobRequest{WorkloadId: "show.v1", ConfigPath: "c.json", Concurrent: new(true)}).GetExecution()
+}
+
+//skerry:test slow
+func TestAJobThatWaitsKeepsItsConfig(t *testing.T) {
+	for _, where := range []string{"away", "at home", "from a home without chips"} {
+		t.Run(where, func(t *testing.T) {
+			dir := t.TempDir()
+			writeShow(t, dir, "one", "Prints.")
+			home, runner := showRunner(dir), "r2"
+			if where == "from a home without chips" {
+				home = chips(0, "")
+			}
+			s := newSite(t, "", home, showRunner(dir))
+			ann := s.agentOn("ann", "r1")
+			release := s.hold("r2", 1)
+			switch where {
+			case "away":
+				s.hold("r1", 1)
+			case "at home":
+				release, runner = s.hold("r1", 1), "r1"
+			}
+
+			var jobs []*skerryv1.Execution
+			for seed := range 3 {
+				jobs = append(jobs, submitShow(t, ann, fmt.Sprintf(`{"seed":%d}`, seed)))
+			}
+			ann.Prints(t, devtest.Beside(), "rm c.json", "")
+			release()
+			for seed, job := range jobs {
+				s.wantRun(ann, job, runner, fmt.Sprintf("one\n{\"seed\":%d}\n", seed))
+			}
+		})
+	}
+}
+
+//skerry:test slow
+func TestAJobThatWaitsDoesNotRunAnotherManifest(t *testing.T) {
+	dir := t.TempDir()
+	writeShow(t, dir, "one", "Prints.")
+	s := newSite(t, "", showRunner(dir), showRunner(dir))
+	ann := s.agentOn("ann", "r1")
+	releaseHome, releaseOther := s.hold("r1", 1), s.hold("r2", 1)
+	change := func(word, description string) {
+		writeShow(t, dir, word, description)
+		for _, runner := range []string{"r1", "r2"} {
+			s.Eventually("the manifest is read", func() bool {
+				out, _ := s.Operate("npu", "workloads", "--runner", runner, "--json")
+				return strings.Contains(out, description)
+			})
+		}
+	}
+
+	outdated := submitShow(t, ann, "{}")
+	change("two", "Changed.")
+	current := submitShow(t, ann, "{}")
+	change("two", "Reworded.")
+	releaseOther()
+	releaseHome()
+	if e := ann.Wait(t, outdated.Id); e.State != skerryv1.StateFailed || !strings.Contains(e.GetVerdict().GetDetail(), "changed the workload") {
+		t.Errorf("the job of the first manifest: %v", e)
+	}
+	if e := ann.Wait(t, current.Id); e.GetStdout().GetText() != "two\n{}\n" {
+		t.Errorf("the job whose manifest was only reworded: %v", e)
+	}
+}
