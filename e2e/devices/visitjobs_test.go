@@ -97,3 +97,84 @@ func TestAJobThatWaitsDoesNotRunAnotherManifest(t *testing.T) {
 		t.Errorf("the job whose manifest was only reworded: %v", e)
 	}
 }
+
+//skerry:test slow
+func TestAJobThatWaitsKeepsItsOptionalInputs(t *testing.T) {
+	dir := t.TempDir()
+	devtest.WriteFile(t, filepath.Join(dir, "train.yaml"), `id: train.v1
+label: Train
+description: Resumes from a checkpoint.
+argv: [/bin/sh, -c, "echo from $$RESUME; touch ckpt"]
+env: {RESUME: "${input:resume}"}
+inputs: [{name: resume, path: ckpt, optional: true}]
+chips: {count: 1}
+time_limit: 1m
+`)
+	s := newSite(t, "", showRunner(dir), showRunner(dir))
+	ann := s.agentOn("ann", "r1")
+	submit := func() *skerryv1.Execution {
+		return ann.Submit(t, &skerryv1.SubmitJobRequest{WorkloadId: "train.v1"}).GetExecution()
+	}
+	s.hold("r1", 1)
+	release := s.hold("r2", 1)
+	ann.On(t, "r1", "touch ckpt")
+	resumes := submit()
+	ann.Prints(t, devtest.Beside(), "rm ckpt", "")
+	startsAfresh := submit()
+	release()
+	s.wantRun(ann, resumes, "r2", "from /workspace/ckpt\n")
+	s.wantRun(ann, startsAfresh, "r2", "from\n")
+}
+
+//skerry:test slow
+func TestAJobThatWaitsDoesNotRunWithAnotherAsset(t *testing.T) {
+	dir, assets := t.TempDir(), t.TempDir()
+	devtest.WriteFile(t, filepath.Join(dir, "infer.yaml"), `id: infer.v1
+label: Infer
+description: Reads its weights.
+argv: [/bin/cat, "${asset:weights}"]
+assets: [{name: weights}]
+chips: {count: 1}
+time_limit: 1m
+`)
+	first, second := filepath.Join(assets, "first"), filepath.Join(assets, "second")
+	devtest.WriteFile(t, first, "1")
+	devtest.WriteFile(t, second, "2")
+	config := "npu: {drivers: [fake], fake: 1, workloads: " + dir + ", shared_id: x, assets: {weights: " + first + "}}\n"
+	s := newSite(t, "", config, config)
+	ann := s.agentOn("ann", "r1")
+	releaseHome, releaseOther := s.hold("r1", 1), s.hold("r2", 1)
+	job := ann.Submit(t, &skerryv1.SubmitJobRequest{WorkloadId: "infer.v1"}).GetExecution()
+	for _, runner := range []string{"r1", "r2"} {
+		s.RestartAfter(runner, "sed -i 's|"+first+"|"+second+"|' "+filepath.Join(s.Dir, runner+".yaml"))
+	}
+	releaseOther()
+	releaseHome()
+	if e := ann.Wait(t, job.Id); e.State != skerryv1.StateFailed || !strings.Contains(e.GetVerdict().GetDetail(), "changed the workload") {
+		t.Errorf("the job: %v", e)
+	}
+}
+
+//skerry:test slow
+func TestAllRanksOfAJobRunOneProgram(t *testing.T) {
+	const fabric = "network: {policies: {fabric: {host: true, interface: lo, public: true}}}\n"
+	runner := func(word, host string) string {
+		dir := t.TempDir()
+		for id, word := range map[string]string{"same": "one", "other": word} {
+			devtest.WriteFile(t, filepath.Join(dir, id+".yaml"), "id: "+id+".v1\nlabel: L\ndescription: D\nargv: [/bin/echo, "+word+"]\nenv: {PLACE: "+host+
+				"}\nchips: {count: 1}\nnodes: {min: 2, max: 2, network: fabric}\ntime_limit: 1m\n")
+		}
+		return showRunner(dir) + fabric
+	}
+	s := newSite(t, "", runner("one", "a"), runner("two", "b"))
+	ann := s.agentOn("ann", "r1")
+	run := func(id string) *skerryv1.Execution {
+		return ann.Wait(t, ann.Submit(t, &skerryv1.SubmitJobRequest{WorkloadId: id}).GetExecution().GetId())
+	}
+	if e := run("same.v1"); e.State != skerryv1.StateCompleted {
+		t.Errorf("ranks that differ only in a variable: %v", e)
+	}
+	if e := run("other.v1"); e.State != skerryv1.StateFailed || !strings.Contains(e.GetVerdict().GetDetail(), "other arguments or files") {
+		t.Errorf("ranks with other arguments: %v", e)
+	}
+}

@@ -2,6 +2,7 @@ package devices
 
 import (
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -63,6 +64,11 @@ func TestACommandDoesNotVisitWithoutItsSkills(t *testing.T) {
 			if out, err := s.Operate("skill", "delete", "plot", "--project", "lab"); err != nil {
 				t.Fatal(out, err)
 			}
+			bob := s.Maker("bob", "lab")
+			for i := range 17 { // more sets than a runner keeps
+				s.publishWord(strconv.Itoa(i))
+				bob.On(t, "r1", "true")
+			}
 		})
 	})
 }
@@ -119,4 +125,19 @@ func TestAllRanksGetTheSkillsOfTheSubmission(t *testing.T) {
 			}
 		})
 	}
+}
+
+//skerry:test slow
+func TestACommandVisitsOnceItsSkillsRunnerIsBack(t *testing.T) {
+	s := newSite(t, "", chips(1, ""), chips(1, ""), chips(0, ""))
+	ann := s.Maker("ann", "lab")
+	s.CA.Prints(t, &skerryv1.RunOptions{Runner: "r3"}, "true", "")
+	s.publishWord("one")
+	ann.On(t, "r1", "true")
+	s.hold("r1", 1)
+	s.Crash("r3")
+	e := ann.Start(t, readSkill, &skerryv1.RunOptions{Npu: 1, Background: true})
+	s.awaitReason(ann.Mover, e.Id, "cannot get the project's skills")
+	s.Nodes["r3"].Start()
+	s.wantRun(ann.Mover, e, "r2", "one")
 }

@@ -88,7 +88,8 @@ func (s *submitter) makeRank(ctx context.Context, req connect.AnyRequest, record
 	if l.Devices != nil {
 		need.Npus = uint32(l.Devices.Count)
 	}
-	request := &skerryv1.HeldRequest{}
+	request, _ := ctx.Value(rankRequestKey{}).(*skerryv1.HeldRequest)
+	request = cmp.Or(request, &skerryv1.HeldRequest{})
 	switch m := req.Any().(type) {
 	case *skerryv1.RunShellRequest:
 		request.Request, need.Selector = &skerryv1.HeldRequest_Shell{Shell: m}, m.GetOptions().GetRunnerSelector()
@@ -96,9 +97,6 @@ func (s *submitter) makeRank(ctx context.Context, req connect.AnyRequest, record
 		request.Request, need.Selector = &skerryv1.HeldRequest_Command{Command: m}, m.GetOptions().GetRunnerSelector()
 	case *skerryv1.SubmitJobRequest:
 		request.Request = &skerryv1.HeldRequest_Job{Job: m}
-		if m.GetConfigPath() != "" {
-			request.JobConfig = l.Job.Files[configName]
-		}
 	}
 	if request.Skills, err = visit.ReadSkills(req.Header()); err != nil {
 		return err

@@ -5,8 +5,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"net/http"
 	"os"
+	"path"
 	"slices"
 
 	"connectrpc.com/connect"
@@ -31,9 +34,40 @@ func (s heldJobs) ReadJobConfig(ctx context.Context, req *connect.Request[skerry
 		return nil, err
 	}
 	defer func() { _ = root.Close() }()
-	name, _ := wspath.CutRoot(req.Msg.GetConfigPath())
-	data, err := manifest.ReadConfig(root, name)
-	return answer(&skerryv1.ReadJobConfigResponse{Config: data}, configProblem(err))
+	out := &skerryv1.ReadJobConfigResponse{Inputs: map[string]bool{}}
+	for _, input := range req.Msg.GetOptionalInputs() {
+		// After any other error, the start looks again and reports it.
+		if _, err := root.Stat(input); err == nil || errors.Is(err, fs.ErrNotExist) {
+			out.Inputs[input] = err == nil
+		}
+	}
+	if name, _ := wspath.CutRoot(req.Msg.GetConfigPath()); name != "" {
+		out.Config, err = manifest.ReadConfig(root, name)
+	}
+	return answer(out, configProblem(err))
+}
+
+// optionalInputs returns the paths whose existence decides a job's arguments and variables.
+func optionalInputs(w *manifest.Workload) (paths []string) {
+	for _, in := range w.Inputs {
+		if in.Optional && in.From == "" {
+			paths = append(paths, path.Clean(in.Path))
+		}
+	}
+	return paths
+}
+
+// restoreInputs gives a job the optional inputs that existed when it was accepted, and no others.
+func restoreInputs(w *manifest.Workload, existed map[string]bool, inputs map[string]string) {
+	for _, in := range w.Inputs {
+		there, known := existed[path.Clean(in.Path)]
+		if !known || !in.Optional || in.From != "" {
+			continue
+		}
+		if delete(inputs, in.Name); there {
+			inputs[in.Name] = path.Clean(in.Path)
+		}
+	}
 }
 
 // SubmitHeldJob implements HeldJobService.
@@ -50,22 +84,51 @@ func (s npuCalls) submitAccepted(ctx context.Context, h http.Header, accepted *s
 	return err
 }
 
-// manifestDigest covers what decides a job's result. Where its assets are is compared between runners separately.
+// manifestDigest covers what decides a job's result.
 func manifestDigest(w manifest.Workload) string {
 	w.Label, w.Description, w.Source = "", "", ""
 	w.Assets = slices.Clone(w.Assets)
-	for i := range w.Assets {
-		w.Assets[i].Host = ""
+	for i, asset := range w.Assets {
+		if asset.SHA256 != "" { // runners may keep it at different paths
+			w.Assets[i].Host = ""
+		}
 	}
 	data, _ := json.Marshal(w) // it has only plain values, and a schema that was parsed
 	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:])
 }
 
-// checkManifest refuses a job whose workload is no longer the one that it was accepted with.
-func checkManifest(work *manifest.Workload, accepted *skerryv1.HeldRequest) error {
-	if want := accepted.GetManifestDigest(); want == "" || want == manifestDigest(*work) {
+// programDigest covers what all ranks of a job must share. Their variables and assets may depend on the host.
+func programDigest(w *manifest.Workload) string {
+	return manifestDigest(manifest.Workload{Argv: w.Argv, Files: w.Files})
+}
+
+// checkManifest refuses a job whose workload is not the one that it was accepted with.
+func checkManifest(ctx context.Context, work *manifest.Workload, accepted *skerryv1.HeldRequest) error {
+	want, isRank := accepted.GetManifestDigest(), joinerOf(ctx) != nil
+	if want == "" {
 		return nil
 	}
-	return unsupported("workloadId", "an admin changed the workload "+work.ID+" while the job waited", "submit the job again to run the new one")
+	if isRank && want != programDigest(work) {
+		return unsupported("workloadId", "the workload "+work.ID+" has other arguments or files than rank 0 was accepted with",
+			"ask an admin to give the runners the same manifest, and submit the job again")
+	}
+	if !isRank && want != manifestDigest(*work) {
+		return unsupported("workloadId", "an admin changed the workload "+work.ID+" while the job waited", "submit the job again to run the new one")
+	}
+	return nil
+}
+
+// rankRequestKey is the context's key for what the other ranks of a job get besides its request.
+type rankRequestKey struct{}
+
+// withRankRequest records what a job has resolved, in case it is a rank 0.
+func withRankRequest(ctx context.Context, work *manifest.Workload, config *manifest.Config) context.Context {
+	ranks := &skerryv1.HeldRequest{JobConfig: config.Data, ManifestDigest: programDigest(work), JobInputs: map[string]bool{}}
+	for _, in := range work.Inputs {
+		if in.Optional && in.From == "" {
+			ranks.JobInputs[path.Clean(in.Path)] = config.Inputs[in.Name] != ""
+		}
+	}
+	return context.WithValue(ctx, rankRequestKey{}, ranks)
 }

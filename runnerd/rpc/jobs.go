@@ -61,10 +61,7 @@ func (s npuCalls) submitJob(ctx context.Context, req *connect.Request[skerryv1.S
 	// A repeat finds its job, whatever has become of the workload and the files.
 	id, err := s.engine.Known(ctx, record, callIdentity(req))
 	if held := req.Header().Get(skerryv1.HeaderExecution); err == nil && (id == "" || id == held) {
-		var l execution.Launch
-		if l, err = s.jobLaunch(ctx, w, req.Header(), m, accepted, record); err == nil {
-			id, err = s.submitter.begin(ctx, req, w, record, l)
-		}
+		id, err = s.beginJob(ctx, req, w, accepted, record)
 	}
 	if err != nil {
 		return nil, err
@@ -76,29 +73,38 @@ func (s npuCalls) submitJob(ctx context.Context, req *connect.Request[skerryv1.S
 	return connect.NewResponse(&skerryv1.SubmitJobResponse{Job: skerryv1.JobOf(e)}), nil
 }
 
-// jobLaunch checks all of a job that can be checked before it is queued, and
-// fills its record in.
-func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.Header, m *skerryv1.SubmitJobRequest, accepted *skerryv1.HeldRequest, record *skerryv1.Execution) (execution.Launch, error) {
-	none := execution.Launch{}
-	work, err := s.workload(m.WorkloadId)
+// beginJob checks all of a job that can be checked before it is queued, and queues it.
+func (s npuCalls) beginJob(ctx context.Context, req *connect.Request[skerryv1.SubmitJobRequest], w *workspace.Workspace, accepted *skerryv1.HeldRequest, record *skerryv1.Execution) (id string, err error) {
+	work, err := s.workload(req.Msg.WorkloadId)
 	if err != nil {
-		return none, err
+		return "", err
 	}
-	if err := cmp.Or(checkPriority(m.Priority), checkManifest(work, accepted)); err != nil {
-		return none, err
+	if err := cmp.Or(checkPriority(req.Msg.Priority), checkManifest(ctx, work, accepted)); err != nil {
+		return "", err
 	}
-	maxTimeout := cmp.Or(homeDefaults(h).GetMaxTimeout().AsDuration(), s.current().MaxTimeout)
-	l := execution.Launch{Timeout: min(work.TimeLimit, maxTimeout), Job: &execution.Job{Files: maps.Clone(work.Files), Assets: map[string]string{}, Hosts: work.Network.Allow, Grace: work.Grace}}
-	if record.Environment, err = s.jobEnvironment(ctx, h, work, m.EnvironmentId, &l); err != nil {
-		return none, err
+	configPath, _ := wspath.CutRoot(req.Msg.ConfigPath)
+	l := execution.Launch{Job: &execution.Job{Files: maps.Clone(work.Files), Assets: map[string]string{}, Hosts: work.Network.Allow, Grace: work.Grace}}
+	if record.Environment, err = s.jobEnvironment(ctx, req.Header(), work, req.Msg.EnvironmentId, &l); err != nil {
+		return "", err
 	}
-	configPath, _ := wspath.CutRoot(m.ConfigPath)
-	run, err := s.jobConfig(ctx, w, work, configPath, accepted.GetJobConfig(), &l)
+	config, err := jobConfig(ctx, w, work, configPath, accepted)
 	if err != nil {
-		return none, err
+		return "", err
 	}
+	err = s.jobLaunch(ctx, submission{header: req.Header(), workspace: w, options: req.Msg, launch: &l}, req.Msg, work, config, record)
+	if err != nil {
+		return "", err
+	}
+	return s.submitter.begin(withRankRequest(ctx, work, config), req, w, record, l)
+}
+
+// jobLaunch completes a job's launch and its record.
+func (s npuCalls) jobLaunch(ctx context.Context, sub submission, m *skerryv1.SubmitJobRequest, work *manifest.Workload, config *manifest.Config, record *skerryv1.Execution) (err error) {
+	h, l := sub.header, sub.launch
+	l.Timeout = min(work.TimeLimit, cmp.Or(homeDefaults(h).GetMaxTimeout().AsDuration(), s.current().MaxTimeout))
+	run := giveFiles(work, config, l)
 	if l.Devices, err = s.jobDevices(ctx, h, work, m); err != nil {
-		return none, err
+		return err
 	}
 	for i := range l.Devices.Count {
 		run.Devices = append(run.Devices, i)
@@ -109,7 +115,7 @@ func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.
 	}
 	argv, env, err := work.Command(run)
 	if err != nil {
-		return none, configProblem(err)
+		return configProblem(err)
 	}
 	l.Argv = argv
 	if l.Env == nil {
@@ -120,12 +126,12 @@ func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.
 	if len(l.Job.Hosts) > 0 {
 		record.Command.Network = work.ID
 	}
-	if err := jobNodes(work, m.Nodes, &l, record.Command); err != nil {
-		return none, err
+	if err := jobNodes(work, m.Nodes, l, record.Command); err != nil {
+		return err
 	}
 	record.Workload = &skerryv1.WorkloadUse{WorkloadId: work.ID, ConfigPath: m.ConfigPath, Outputs: work.Outputs, OutputList: work.OutputList}
-	err = s.submitter.applyOptions(ctx, submission{h, w, m, "", "", &l, record.Command})
-	return l, err
+	sub.command = record.Command
+	return s.submitter.applyOptions(ctx, sub)
 }
 
 func checkPriority(priority int32) error {
@@ -203,44 +209,48 @@ func (s npuCalls) jobEnvironment(ctx context.Context, h http.Header, work *manif
 	return giveEnvironment(env, rev, l), nil
 }
 
-// jobConfig reads the file that the agent names, beneath its workspace. The job
-// gets the bytes that were checked, whatever becomes of the file. held replaces the file, unless it is nil.
-func (s npuCalls) jobConfig(ctx context.Context, w *workspace.Workspace, work *manifest.Workload, name string, held []byte, l *execution.Launch) (manifest.Run, error) {
-	run := manifest.Run{Workspace: sandbox.WorkspaceDir}
+// jobConfig reads the file that the agent names, beneath its workspace, unless accepted has its content.
+// The job gets the bytes that were checked, whatever becomes of the file.
+func jobConfig(ctx context.Context, w *workspace.Workspace, work *manifest.Workload, name string, accepted *skerryv1.HeldRequest) (config *manifest.Config, err error) {
 	root, err := os.OpenRoot(w.Tree())
 	if err != nil {
-		return run, err
+		return nil, err
 	}
 	defer func() { _ = root.Close() }()
 	leave, err := checking.Enter(ctx)
 	if err != nil {
-		return run, err
+		return nil, err
 	}
 	defer leave()
-	var config *manifest.Config
-	if held != nil {
-		config, err = work.CheckConfigData(root, name, held)
+	if accepted.JobConfig != nil {
+		config, err = work.CheckConfigData(root, name, accepted.JobConfig)
 	} else {
 		config, err = work.CheckConfig(root, name)
 	}
 	if err != nil {
-		return run, configProblem(err)
+		return nil, configProblem(err)
 	}
+	restoreInputs(work, accepted.GetJobInputs(), config.Inputs)
+	return config, nil
+}
+
+// giveFiles adds a job's assets and config to its launch.
+func giveFiles(work *manifest.Workload, config *manifest.Config, l *execution.Launch) manifest.Run {
+	run := manifest.Run{Workspace: sandbox.WorkspaceDir, Inputs: config.Inputs}
 	for _, a := range work.Assets {
 		if a.Host != "" {
 			l.Job.Assets[a.Sandbox] = a.Host
 		}
 	}
-	run.Inputs = config.Inputs
 	if config.Path == "" {
-		return run, nil
+		return run
 	}
 	if l.Job.Files == nil {
 		l.Job.Files = map[string][]byte{}
 	}
 	l.Job.Files[configName] = config.Data
 	run.Config = path.Join(manifest.FileDir, configName)
-	return run, nil
+	return run
 }
 
 // configReasons are those of the API; the others are JOB_CONFIG_INVALID.

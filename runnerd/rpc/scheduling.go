@@ -50,7 +50,7 @@ func (s scheduling) report() *skerryv1.SchedulingReport {
 		for _, w := range s.workloads.Catalogue().Workloads() {
 			if w.Unavailable == "" {
 				out.Workloads = append(out.Workloads, &skerryv1.WorkloadSize{Id: w.ID, Devices: uint32(w.Chips.Default), Nodes: uint32(w.Nodes.Min),
-					TimeoutS: uint32(min(w.TimeLimit, now.MaxTimeout) / time.Second)})
+					TimeoutS: uint32(min(w.TimeLimit, now.MaxTimeout) / time.Second), OptionalInputs: optionalInputs(w)})
 			}
 		}
 	}

@@ -182,7 +182,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewRecipeControlServiceHandler(recipes, options...))
 	mux.Handle(skerryv1connect.NewRerunControlServiceHandler(recipes, options...))
 	mux.Handle(skerryv1connect.NewReplayControlServiceHandler(replay.Service{Store: s.store, Workspaces: s.workspaces, Borrow: c.Transfers.Borrow, Lease: lease}, options...))
-	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, s.engine.Queries}, options...))
+	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, c.Journal, s.engine.Queries}, options...))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceServiceHandler(instanceCalls{submitter: submit, workspaces: s.workspaces}, options...)))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceFileServiceHandler(instanceFiles{submitter: submit}, options...)))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceSearchServiceHandler(instanceFiles{submitter: submit}, options...)))

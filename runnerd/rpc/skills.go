@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -19,6 +20,7 @@ import (
 	keeper "skerry.internal/runnerd/artifacts"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/tools/skillsets"
+	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/transfer"
 )
 
@@ -30,6 +32,7 @@ type skills struct {
 	store     *cas.Store
 	transfers *transfer.Manager
 	skillSets skillsets.Cache
+	journal   *journal.Journal
 	queries   *execution.Queries
 }
 
@@ -117,7 +120,13 @@ func (s *skills) build(ctx context.Context, set string, trees []cas.Digest) erro
 	if err := s.skillSets.Build(set, len(trees), func(i int) ([]skillpack.File, error) { return s.unpack(ctx, trees[i]) }); err != nil {
 		return err
 	}
-	return s.skillSets.Trim(set, s.queries.Uses)
+	held, err := s.journal.Held(ctx, "", journal.MaxHeld)
+	if err != nil {
+		return err
+	}
+	return s.skillSets.Trim(set, func(set string) bool {
+		return s.queries.Uses(set) || slices.ContainsFunc(held, func(h *skerryv1.Held) bool { return h.GetSkillSet() == set })
+	})
 }
 
 func (s *skills) unpack(ctx context.Context, tree cas.Digest) ([]skillpack.File, error) {

@@ -35,10 +35,12 @@ type HeldRequest struct {
 	Skills  *HeldSkills           `protobuf:"bytes,4,opt,name=skills,proto3" json:"skills,omitempty"`
 	// The content of a job's config_path.
 	JobConfig []byte `protobuf:"bytes,5,opt,name=job_config,json=jobConfig,proto3,oneof" json:"job_config,omitempty"`
-	// A digest of the manifest of a job's workload, as its home had it.
+	// A digest of the manifest of a job's workload, as its home had it. For a rank, it covers only the program.
 	ManifestDigest string `protobuf:"bytes,6,opt,name=manifest_digest,json=manifestDigest,proto3" json:"manifest_digest,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Whether each optional input of a job existed, by path.
+	JobInputs     map[string]bool `protobuf:"bytes,7,rep,name=job_inputs,json=jobInputs,proto3" json:"job_inputs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HeldRequest) Reset() {
@@ -124,6 +126,13 @@ func (x *HeldRequest) GetManifestDigest() string {
 		return x.ManifestDigest
 	}
 	return ""
+}
+
+func (x *HeldRequest) GetJobInputs() map[string]bool {
+	if x != nil {
+		return x.JobInputs
+	}
+	return nil
 }
 
 type isHeldRequest_Request interface {
@@ -247,10 +256,12 @@ func (x *HeldSkill) GetTree() string {
 }
 
 type ReadJobConfigRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ConfigPath    string                 `protobuf:"bytes,1,opt,name=config_path,json=configPath,proto3" json:"config_path,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty if the job has no config.
+	ConfigPath     string   `protobuf:"bytes,1,opt,name=config_path,json=configPath,proto3" json:"config_path,omitempty"`
+	OptionalInputs []string `protobuf:"bytes,2,rep,name=optional_inputs,json=optionalInputs,proto3" json:"optional_inputs,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReadJobConfigRequest) Reset() {
@@ -290,9 +301,18 @@ func (x *ReadJobConfigRequest) GetConfigPath() string {
 	return ""
 }
 
+func (x *ReadJobConfigRequest) GetOptionalInputs() []string {
+	if x != nil {
+		return x.OptionalInputs
+	}
+	return nil
+}
+
 type ReadJobConfigResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Config        []byte                 `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Config []byte                 `protobuf:"bytes,1,opt,name=config,proto3,oneof" json:"config,omitempty"`
+	// As HeldRequest.job_inputs.
+	Inputs        map[string]bool `protobuf:"bytes,2,rep,name=inputs,proto3" json:"inputs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -330,6 +350,13 @@ func (*ReadJobConfigResponse) Descriptor() ([]byte, []int) {
 func (x *ReadJobConfigResponse) GetConfig() []byte {
 	if x != nil {
 		return x.Config
+	}
+	return nil
+}
+
+func (x *ReadJobConfigResponse) GetInputs() map[string]bool {
+	if x != nil {
+		return x.Inputs
 	}
 	return nil
 }
@@ -464,8 +491,10 @@ type Held struct {
 	Joins bool `protobuf:"varint,32,opt,name=joins,proto3" json:"joins,omitempty"`
 	// The name of the shared environment that keeps it on that runner, if any.
 	SharedEnvironment string `protobuf:"bytes,33,opt,name=shared_environment,json=sharedEnvironment,proto3" json:"shared_environment,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The set of skills that the home keeps for it.
+	SkillSet      string `protobuf:"bytes,34,opt,name=skill_set,json=skillSet,proto3" json:"skill_set,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Held) Reset() {
@@ -725,6 +754,13 @@ func (x *Held) GetJoins() bool {
 func (x *Held) GetSharedEnvironment() string {
 	if x != nil {
 		return x.SharedEnvironment
+	}
+	return ""
+}
+
+func (x *Held) GetSkillSet() string {
+	if x != nil {
+		return x.SkillSet
 	}
 	return ""
 }
@@ -1800,7 +1836,7 @@ var File_skerry_v1_runnerpool_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\n" +
-	"\x1askerry/v1/runnerpool.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x13skerry/v1/npu.proto\x1a\x14skerry/v1/pool.proto\x1a\x1eskerry/v1/runnersettings.proto\"\xc2\x02\n" +
+	"\x1askerry/v1/runnerpool.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x13skerry/v1/npu.proto\x1a\x14skerry/v1/pool.proto\x1a\x1eskerry/v1/runnersettings.proto\"\xc6\x03\n" +
 	"\vHeldRequest\x122\n" +
 	"\x05shell\x18\x01 \x01(\v2\x1a.skerry.v1.RunShellRequestH\x00R\x05shell\x128\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.skerry.v1.RunCommandRequestH\x00R\acommand\x12/\n" +
@@ -1808,7 +1844,12 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\x06skills\x18\x04 \x01(\v2\x15.skerry.v1.HeldSkillsR\x06skills\x12\"\n" +
 	"\n" +
 	"job_config\x18\x05 \x01(\fH\x01R\tjobConfig\x88\x01\x01\x12'\n" +
-	"\x0fmanifest_digest\x18\x06 \x01(\tR\x0emanifestDigestB\t\n" +
+	"\x0fmanifest_digest\x18\x06 \x01(\tR\x0emanifestDigest\x12D\n" +
+	"\n" +
+	"job_inputs\x18\a \x03(\v2%.skerry.v1.HeldRequest.JobInputsEntryR\tjobInputs\x1a<\n" +
+	"\x0eJobInputsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01B\t\n" +
 	"\arequestB\r\n" +
 	"\v_job_config\":\n" +
 	"\n" +
@@ -1817,15 +1858,21 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\tHeldSkill\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x12\n" +
-	"\x04tree\x18\x02 \x01(\tR\x04tree\"7\n" +
+	"\x04tree\x18\x02 \x01(\tR\x04tree\"`\n" +
 	"\x14ReadJobConfigRequest\x12\x1f\n" +
 	"\vconfig_path\x18\x01 \x01(\tR\n" +
-	"configPath\"/\n" +
-	"\x15ReadJobConfigResponse\x12\x16\n" +
-	"\x06config\x18\x01 \x01(\fR\x06config\"H\n" +
+	"configPath\x12'\n" +
+	"\x0foptional_inputs\x18\x02 \x03(\tR\x0eoptionalInputs\"\xc0\x01\n" +
+	"\x15ReadJobConfigResponse\x12\x1b\n" +
+	"\x06config\x18\x01 \x01(\fH\x00R\x06config\x88\x01\x01\x12D\n" +
+	"\x06inputs\x18\x02 \x03(\v2,.skerry.v1.ReadJobConfigResponse.InputsEntryR\x06inputs\x1a9\n" +
+	"\vInputsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01B\t\n" +
+	"\a_config\"H\n" +
 	"\x14SubmitHeldJobRequest\x120\n" +
 	"\arequest\x18\x01 \x01(\v2\x16.skerry.v1.HeldRequestR\arequest\"\x17\n" +
-	"\x15SubmitHeldJobResponse\"\xbd\a\n" +
+	"\x15SubmitHeldJobResponse\"\xda\a\n" +
 	"\x04Held\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
@@ -1863,7 +1910,8 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\brevision\x18\x1e \x01(\tR\brevision\x12\x18\n" +
 	"\acleanup\x18\x1f \x01(\bR\acleanup\x12\x14\n" +
 	"\x05joins\x18  \x01(\bR\x05joins\x12-\n" +
-	"\x12shared_environment\x18! \x01(\tR\x11sharedEnvironmentB\v\n" +
+	"\x12shared_environment\x18! \x01(\tR\x11sharedEnvironment\x12\x1b\n" +
+	"\tskill_set\x18\" \x01(\tR\bskillSetB\v\n" +
 	"\t_defaults\"m\n" +
 	"\x14HoldExecutionRequest\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.skerry.v1.HeldR\x04held\x120\n" +
@@ -1955,7 +2003,7 @@ func file_skerry_v1_runnerpool_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runnerpool_proto_rawDescData
 }
 
-var file_skerry_v1_runnerpool_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_skerry_v1_runnerpool_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_skerry_v1_runnerpool_proto_goTypes = []any{
 	(*HeldRequest)(nil),             // 0: skerry.v1.HeldRequest
 	(*HeldSkills)(nil),              // 1: skerry.v1.HeldSkills
@@ -1986,68 +2034,72 @@ var file_skerry_v1_runnerpool_proto_goTypes = []any{
 	(*ExportExecutionResponse)(nil), // 26: skerry.v1.ExportExecutionResponse
 	(*ImportExecutionRequest)(nil),  // 27: skerry.v1.ImportExecutionRequest
 	(*ImportExecutionResponse)(nil), // 28: skerry.v1.ImportExecutionResponse
-	(*RunShellRequest)(nil),         // 29: skerry.v1.RunShellRequest
-	(*RunCommandRequest)(nil),       // 30: skerry.v1.RunCommandRequest
-	(*SubmitJobRequest)(nil),        // 31: skerry.v1.SubmitJobRequest
-	(*CommandSettings)(nil),         // 32: skerry.v1.CommandSettings
-	(*SettingsReport)(nil),          // 33: skerry.v1.SettingsReport
-	(*Verdict)(nil),                 // 34: skerry.v1.Verdict
-	(*PoolProblem)(nil),             // 35: skerry.v1.PoolProblem
-	(*timestamppb.Timestamp)(nil),   // 36: google.protobuf.Timestamp
-	(*Execution)(nil),               // 37: skerry.v1.Execution
+	nil,                             // 29: skerry.v1.HeldRequest.JobInputsEntry
+	nil,                             // 30: skerry.v1.ReadJobConfigResponse.InputsEntry
+	(*RunShellRequest)(nil),         // 31: skerry.v1.RunShellRequest
+	(*RunCommandRequest)(nil),       // 32: skerry.v1.RunCommandRequest
+	(*SubmitJobRequest)(nil),        // 33: skerry.v1.SubmitJobRequest
+	(*CommandSettings)(nil),         // 34: skerry.v1.CommandSettings
+	(*SettingsReport)(nil),          // 35: skerry.v1.SettingsReport
+	(*Verdict)(nil),                 // 36: skerry.v1.Verdict
+	(*PoolProblem)(nil),             // 37: skerry.v1.PoolProblem
+	(*timestamppb.Timestamp)(nil),   // 38: google.protobuf.Timestamp
+	(*Execution)(nil),               // 39: skerry.v1.Execution
 }
 var file_skerry_v1_runnerpool_proto_depIdxs = []int32{
-	29, // 0: skerry.v1.HeldRequest.shell:type_name -> skerry.v1.RunShellRequest
-	30, // 1: skerry.v1.HeldRequest.command:type_name -> skerry.v1.RunCommandRequest
-	31, // 2: skerry.v1.HeldRequest.job:type_name -> skerry.v1.SubmitJobRequest
+	31, // 0: skerry.v1.HeldRequest.shell:type_name -> skerry.v1.RunShellRequest
+	32, // 1: skerry.v1.HeldRequest.command:type_name -> skerry.v1.RunCommandRequest
+	33, // 2: skerry.v1.HeldRequest.job:type_name -> skerry.v1.SubmitJobRequest
 	1,  // 3: skerry.v1.HeldRequest.skills:type_name -> skerry.v1.HeldSkills
-	2,  // 4: skerry.v1.HeldSkills.skills:type_name -> skerry.v1.HeldSkill
-	0,  // 5: skerry.v1.SubmitHeldJobRequest.request:type_name -> skerry.v1.HeldRequest
-	32, // 6: skerry.v1.Held.settings:type_name -> skerry.v1.CommandSettings
-	7,  // 7: skerry.v1.HoldExecutionRequest.held:type_name -> skerry.v1.Held
-	0,  // 8: skerry.v1.HoldExecutionRequest.request:type_name -> skerry.v1.HeldRequest
-	32, // 9: skerry.v1.HoldExecutionResponse.settings:type_name -> skerry.v1.CommandSettings
-	7,  // 10: skerry.v1.ListHeldResponse.held:type_name -> skerry.v1.Held
-	0,  // 11: skerry.v1.AssignHeldResponse.request:type_name -> skerry.v1.HeldRequest
-	33, // 12: skerry.v1.AssignHeldResponse.settings:type_name -> skerry.v1.SettingsReport
-	34, // 13: skerry.v1.EndHeldRequest.verdict:type_name -> skerry.v1.Verdict
-	21, // 14: skerry.v1.PollPilotRequest.known:type_name -> skerry.v1.Allocation
-	35, // 15: skerry.v1.PollPilotRequest.leave:type_name -> skerry.v1.PoolProblem
-	21, // 16: skerry.v1.PollPilotResponse.allocation:type_name -> skerry.v1.Allocation
-	20, // 17: skerry.v1.PollPilotResponse.ended:type_name -> skerry.v1.EndedExecution
-	36, // 18: skerry.v1.Allocation.expires:type_name -> google.protobuf.Timestamp
-	36, // 19: skerry.v1.Allocation.cutoff:type_name -> google.protobuf.Timestamp
-	35, // 20: skerry.v1.Allocation.leaving:type_name -> skerry.v1.PoolProblem
-	37, // 21: skerry.v1.ExecutionPart.record:type_name -> skerry.v1.Execution
-	25, // 22: skerry.v1.ExportExecutionResponse.part:type_name -> skerry.v1.ExecutionPart
-	25, // 23: skerry.v1.ImportExecutionRequest.part:type_name -> skerry.v1.ExecutionPart
-	8,  // 24: skerry.v1.HoldControlService.HoldExecution:input_type -> skerry.v1.HoldExecutionRequest
-	10, // 25: skerry.v1.HoldControlService.ListHeld:input_type -> skerry.v1.ListHeldRequest
-	12, // 26: skerry.v1.HoldControlService.AssignHeld:input_type -> skerry.v1.AssignHeldRequest
-	14, // 27: skerry.v1.HoldControlService.EndHeld:input_type -> skerry.v1.EndHeldRequest
-	16, // 28: skerry.v1.HomeSpaceService.CheckHomeSpace:input_type -> skerry.v1.CheckHomeSpaceRequest
-	3,  // 29: skerry.v1.HeldJobService.ReadJobConfig:input_type -> skerry.v1.ReadJobConfigRequest
-	5,  // 30: skerry.v1.HeldJobService.SubmitHeldJob:input_type -> skerry.v1.SubmitHeldJobRequest
-	18, // 31: skerry.v1.PilotControlService.PollPilot:input_type -> skerry.v1.PollPilotRequest
-	22, // 32: skerry.v1.PilotControlService.DismissPilot:input_type -> skerry.v1.DismissPilotRequest
-	24, // 33: skerry.v1.PilotControlService.ExportExecution:input_type -> skerry.v1.ExportExecutionRequest
-	27, // 34: skerry.v1.PilotControlService.ImportExecution:input_type -> skerry.v1.ImportExecutionRequest
-	9,  // 35: skerry.v1.HoldControlService.HoldExecution:output_type -> skerry.v1.HoldExecutionResponse
-	11, // 36: skerry.v1.HoldControlService.ListHeld:output_type -> skerry.v1.ListHeldResponse
-	13, // 37: skerry.v1.HoldControlService.AssignHeld:output_type -> skerry.v1.AssignHeldResponse
-	15, // 38: skerry.v1.HoldControlService.EndHeld:output_type -> skerry.v1.EndHeldResponse
-	17, // 39: skerry.v1.HomeSpaceService.CheckHomeSpace:output_type -> skerry.v1.CheckHomeSpaceResponse
-	4,  // 40: skerry.v1.HeldJobService.ReadJobConfig:output_type -> skerry.v1.ReadJobConfigResponse
-	6,  // 41: skerry.v1.HeldJobService.SubmitHeldJob:output_type -> skerry.v1.SubmitHeldJobResponse
-	19, // 42: skerry.v1.PilotControlService.PollPilot:output_type -> skerry.v1.PollPilotResponse
-	23, // 43: skerry.v1.PilotControlService.DismissPilot:output_type -> skerry.v1.DismissPilotResponse
-	26, // 44: skerry.v1.PilotControlService.ExportExecution:output_type -> skerry.v1.ExportExecutionResponse
-	28, // 45: skerry.v1.PilotControlService.ImportExecution:output_type -> skerry.v1.ImportExecutionResponse
-	35, // [35:46] is the sub-list for method output_type
-	24, // [24:35] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	29, // 4: skerry.v1.HeldRequest.job_inputs:type_name -> skerry.v1.HeldRequest.JobInputsEntry
+	2,  // 5: skerry.v1.HeldSkills.skills:type_name -> skerry.v1.HeldSkill
+	30, // 6: skerry.v1.ReadJobConfigResponse.inputs:type_name -> skerry.v1.ReadJobConfigResponse.InputsEntry
+	0,  // 7: skerry.v1.SubmitHeldJobRequest.request:type_name -> skerry.v1.HeldRequest
+	34, // 8: skerry.v1.Held.settings:type_name -> skerry.v1.CommandSettings
+	7,  // 9: skerry.v1.HoldExecutionRequest.held:type_name -> skerry.v1.Held
+	0,  // 10: skerry.v1.HoldExecutionRequest.request:type_name -> skerry.v1.HeldRequest
+	34, // 11: skerry.v1.HoldExecutionResponse.settings:type_name -> skerry.v1.CommandSettings
+	7,  // 12: skerry.v1.ListHeldResponse.held:type_name -> skerry.v1.Held
+	0,  // 13: skerry.v1.AssignHeldResponse.request:type_name -> skerry.v1.HeldRequest
+	35, // 14: skerry.v1.AssignHeldResponse.settings:type_name -> skerry.v1.SettingsReport
+	36, // 15: skerry.v1.EndHeldRequest.verdict:type_name -> skerry.v1.Verdict
+	21, // 16: skerry.v1.PollPilotRequest.known:type_name -> skerry.v1.Allocation
+	37, // 17: skerry.v1.PollPilotRequest.leave:type_name -> skerry.v1.PoolProblem
+	21, // 18: skerry.v1.PollPilotResponse.allocation:type_name -> skerry.v1.Allocation
+	20, // 19: skerry.v1.PollPilotResponse.ended:type_name -> skerry.v1.EndedExecution
+	38, // 20: skerry.v1.Allocation.expires:type_name -> google.protobuf.Timestamp
+	38, // 21: skerry.v1.Allocation.cutoff:type_name -> google.protobuf.Timestamp
+	37, // 22: skerry.v1.Allocation.leaving:type_name -> skerry.v1.PoolProblem
+	39, // 23: skerry.v1.ExecutionPart.record:type_name -> skerry.v1.Execution
+	25, // 24: skerry.v1.ExportExecutionResponse.part:type_name -> skerry.v1.ExecutionPart
+	25, // 25: skerry.v1.ImportExecutionRequest.part:type_name -> skerry.v1.ExecutionPart
+	8,  // 26: skerry.v1.HoldControlService.HoldExecution:input_type -> skerry.v1.HoldExecutionRequest
+	10, // 27: skerry.v1.HoldControlService.ListHeld:input_type -> skerry.v1.ListHeldRequest
+	12, // 28: skerry.v1.HoldControlService.AssignHeld:input_type -> skerry.v1.AssignHeldRequest
+	14, // 29: skerry.v1.HoldControlService.EndHeld:input_type -> skerry.v1.EndHeldRequest
+	16, // 30: skerry.v1.HomeSpaceService.CheckHomeSpace:input_type -> skerry.v1.CheckHomeSpaceRequest
+	3,  // 31: skerry.v1.HeldJobService.ReadJobConfig:input_type -> skerry.v1.ReadJobConfigRequest
+	5,  // 32: skerry.v1.HeldJobService.SubmitHeldJob:input_type -> skerry.v1.SubmitHeldJobRequest
+	18, // 33: skerry.v1.PilotControlService.PollPilot:input_type -> skerry.v1.PollPilotRequest
+	22, // 34: skerry.v1.PilotControlService.DismissPilot:input_type -> skerry.v1.DismissPilotRequest
+	24, // 35: skerry.v1.PilotControlService.ExportExecution:input_type -> skerry.v1.ExportExecutionRequest
+	27, // 36: skerry.v1.PilotControlService.ImportExecution:input_type -> skerry.v1.ImportExecutionRequest
+	9,  // 37: skerry.v1.HoldControlService.HoldExecution:output_type -> skerry.v1.HoldExecutionResponse
+	11, // 38: skerry.v1.HoldControlService.ListHeld:output_type -> skerry.v1.ListHeldResponse
+	13, // 39: skerry.v1.HoldControlService.AssignHeld:output_type -> skerry.v1.AssignHeldResponse
+	15, // 40: skerry.v1.HoldControlService.EndHeld:output_type -> skerry.v1.EndHeldResponse
+	17, // 41: skerry.v1.HomeSpaceService.CheckHomeSpace:output_type -> skerry.v1.CheckHomeSpaceResponse
+	4,  // 42: skerry.v1.HeldJobService.ReadJobConfig:output_type -> skerry.v1.ReadJobConfigResponse
+	6,  // 43: skerry.v1.HeldJobService.SubmitHeldJob:output_type -> skerry.v1.SubmitHeldJobResponse
+	19, // 44: skerry.v1.PilotControlService.PollPilot:output_type -> skerry.v1.PollPilotResponse
+	23, // 45: skerry.v1.PilotControlService.DismissPilot:output_type -> skerry.v1.DismissPilotResponse
+	26, // 46: skerry.v1.PilotControlService.ExportExecution:output_type -> skerry.v1.ExportExecutionResponse
+	28, // 47: skerry.v1.PilotControlService.ImportExecution:output_type -> skerry.v1.ImportExecutionResponse
+	37, // [37:48] is the sub-list for method output_type
+	26, // [26:37] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerpool_proto_init() }
@@ -2064,6 +2116,7 @@ func file_skerry_v1_runnerpool_proto_init() {
 		(*HeldRequest_Command)(nil),
 		(*HeldRequest_Job)(nil),
 	}
+	file_skerry_v1_runnerpool_proto_msgTypes[4].OneofWrappers = []any{}
 	file_skerry_v1_runnerpool_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2071,7 +2124,7 @@ func file_skerry_v1_runnerpool_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runnerpool_proto_rawDesc), len(file_skerry_v1_runnerpool_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -337,13 +337,15 @@ func (x *ChipClaim) GetUntil() *timestamppb.Timestamp {
 
 // WorkloadSize is what a job of an available workload takes by default.
 type WorkloadSize struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Devices       uint32                 `protobuf:"varint,2,opt,name=devices,proto3" json:"devices,omitempty"`
-	Nodes         uint32                 `protobuf:"varint,3,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	TimeoutS      uint32                 `protobuf:"varint,4,opt,name=timeout_s,json=timeoutS,proto3" json:"timeout_s,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Devices  uint32                 `protobuf:"varint,2,opt,name=devices,proto3" json:"devices,omitempty"`
+	Nodes    uint32                 `protobuf:"varint,3,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	TimeoutS uint32                 `protobuf:"varint,4,opt,name=timeout_s,json=timeoutS,proto3" json:"timeout_s,omitempty"`
+	// The paths of its optional inputs that do not come from the config.
+	OptionalInputs []string `protobuf:"bytes,5,rep,name=optional_inputs,json=optionalInputs,proto3" json:"optional_inputs,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *WorkloadSize) Reset() {
@@ -404,6 +406,13 @@ func (x *WorkloadSize) GetTimeoutS() uint32 {
 	return 0
 }
 
+func (x *WorkloadSize) GetOptionalInputs() []string {
+	if x != nil {
+		return x.OptionalInputs
+	}
+	return nil
+}
+
 var File_skerry_v1_runnerschedule_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerschedule_proto_rawDesc = "" +
@@ -439,12 +448,13 @@ const file_skerry_v1_runnerschedule_proto_rawDesc = "" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12\x18\n" +
 	"\awaiting\x18\x04 \x01(\bR\awaiting\x120\n" +
-	"\x05until\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"k\n" +
+	"\x05until\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\x94\x01\n" +
 	"\fWorkloadSize\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\adevices\x18\x02 \x01(\rR\adevices\x12\x14\n" +
 	"\x05nodes\x18\x03 \x01(\rR\x05nodes\x12\x1b\n" +
-	"\ttimeout_s\x18\x04 \x01(\rR\btimeoutSB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\ttimeout_s\x18\x04 \x01(\rR\btimeoutS\x12'\n" +
+	"\x0foptional_inputs\x18\x05 \x03(\tR\x0eoptionalInputsB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_runnerschedule_proto_rawDescOnce sync.Once

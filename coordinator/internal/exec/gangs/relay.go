@@ -198,7 +198,7 @@ func (r *relay) explain(ctx context.Context, placed *skerryv1.GangMember, err er
 	if err = r.d.join(ctx, r.gang.key, s, placed); err == nil || ctx.Err() != nil {
 		return nil
 	}
-	why := rpcerr.From(err)
+	why := rpcerr.Relayed(err)
 	if refuses(err) {
 		r.d.update(func() { r.gang.refused[r.rank.runner] = why.Message })
 	} else {

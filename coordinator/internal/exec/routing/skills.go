@@ -29,6 +29,12 @@ type SkillRequest struct {
 	NeedsAll bool
 }
 
+// MissingSkillError is the refusal of a command that needs a skill which its runner cannot get.
+type MissingSkillError struct{ Err error }
+
+func (e MissingSkillError) Error() string { return e.Err.Error() }
+func (e MissingSkillError) Unwrap() error { return e.Err }
+
 // mountSkills sets HeaderSkills for a command, and for a read below /skills.
 func (t Target) mountSkills(ctx context.Context, h http.Header, options proto.Message) error {
 	needed, artifact := false, ""

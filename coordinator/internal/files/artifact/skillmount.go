@@ -30,8 +30,8 @@ func (s *Skills) Mount(ctx context.Context, to routing.Target, req routing.Skill
 			return err
 		}
 		if req.Held != nil && req.NeedsAll {
-			return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "submit the command again",
-				"runner %q cannot get the project's skills that the command was submitted with: %v", to.Link.Name, err)
+			return routing.MissingSkillError{Err: problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "submit the command again",
+				"runner %q cannot get the project's skills that the command was submitted with: %v", to.Link.Name, err)}
 		}
 		s.Artifacts.Copies.Logger.WarnContext(ctx, "a skill is not mounted", "project", req.Project, "runner", to.Link.Name, "error", err)
 		return nil
@@ -88,7 +88,7 @@ func (s *Skills) prepare(ctx context.Context, to routing.Target, project string,
 func (s *Skills) source(ctx context.Context, project string, skill *skerryv1.HeldSkill, runner string) (*skerryv1.PullSource, error) {
 	v := s.Artifacts.Store.Read().ArtifactVersion(skill.GetVersionId())
 	if v == nil || v.GetProject() != project || v.GetTree() != skill.GetTree() {
-		return nil, problem.Missing("options.skillsArtifact", "the version %.64q is no longer in the project", skill.GetVersionId())
+		return nil, problem.Missing("", "the skill's version %.64q is no longer in the project", skill.GetVersionId())
 	}
 	return s.Artifacts.Copies.artifactSource(ctx, v, runner)
 }

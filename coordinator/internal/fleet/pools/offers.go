@@ -21,6 +21,7 @@ import (
 func (v *visitor) choicesOf(ws *raftlogv1.Workspace, e *entry, life time.Duration) *choices {
 	if c := e.choices; c == nil || c.epoch != ws.GetEpoch() || time.Since(c.at) >= life {
 		view := v.store.Read()
+		e.forgetOutages(v.links.Count())
 		e.choices = v.finder.survey(auth.IdentityOf(view, view.Token(e.GetTokenId()), e.GetDelegated()), ws, e.Held, e.misfits, v.stays[ws.GetId()])
 	}
 	return e.choices

@@ -306,7 +306,7 @@ func (UnimplementedHomeSpaceServiceHandler) CheckHomeSpace(context.Context, *con
 
 // HeldJobServiceClient is a client for the skerry.v1.HeldJobService service.
 type HeldJobServiceClient interface {
-	// ReadJobConfig reads a job's config from the workspace, without checking it against a workload.
+	// ReadJobConfig reads a job's config and looks for its optional inputs. The runner need not have the workload.
 	ReadJobConfig(context.Context, *connect.Request[v1.ReadJobConfigRequest]) (*connect.Response[v1.ReadJobConfigResponse], error)
 	// SubmitHeldJob is SubmitJob with the config and the manifest of the job's acceptance.
 	SubmitHeldJob(context.Context, *connect.Request[v1.SubmitHeldJobRequest]) (*connect.Response[v1.SubmitHeldJobResponse], error)
@@ -356,7 +356,7 @@ func (c *heldJobServiceClient) SubmitHeldJob(ctx context.Context, req *connect.R
 
 // HeldJobServiceHandler is an implementation of the skerry.v1.HeldJobService service.
 type HeldJobServiceHandler interface {
-	// ReadJobConfig reads a job's config from the workspace, without checking it against a workload.
+	// ReadJobConfig reads a job's config and looks for its optional inputs. The runner need not have the workload.
 	ReadJobConfig(context.Context, *connect.Request[v1.ReadJobConfigRequest]) (*connect.Response[v1.ReadJobConfigResponse], error)
 	// SubmitHeldJob is SubmitJob with the config and the manifest of the job's acceptance.
 	SubmitHeldJob(context.Context, *connect.Request[v1.SubmitHeldJobRequest]) (*connect.Response[v1.SubmitHeldJobResponse], error)
