@@ -45,6 +45,17 @@ func (s *Scheduler) Disconnected(l *links.Link) {
 	}
 }
 
+// forgetEnded drops the runners whose links have ended. A source can withdraw a gang for that reason
+// before Disconnected is called, and a plan between the two would lose the gang's reservation. It needs mu.
+func (s *Scheduler) forgetEnded() {
+	for name, r := range s.reports {
+		if r.link.Ended() {
+			delete(s.reports, name)
+			s.state.Forget(s.store.Now(), name)
+		}
+	}
+}
+
 func (s *Scheduler) chipsOf(message *skerryv1.SchedulingReport) schedule.Report {
 	out := schedule.Report{PerFamily: int(message.GetPerAgent())}
 	for _, group := range message.GetChips() {

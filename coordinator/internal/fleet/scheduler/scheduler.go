@@ -120,6 +120,7 @@ func (s *Scheduler) plan(requests ...*schedule.Request) time.Time {
 	for _, source := range s.sources {
 		requests = append(requests, source.requests...)
 	}
+	s.forgetEnded()
 	now, before := s.store.Now(), s.decisions
 	s.state.SetWeights(s.settings().ProjectWeights)
 	s.state.NearestFirst = s.nearestFirst
