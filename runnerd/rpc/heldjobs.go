@@ -89,8 +89,8 @@ func manifestDigest(w manifest.Workload) string {
 	w.Label, w.Description, w.Source = "", "", ""
 	w.Assets = slices.Clone(w.Assets)
 	for i, asset := range w.Assets {
-		if asset.SHA256 != "" { // runners may keep it at different paths
-			w.Assets[i].Host = ""
+		if asset.SHA256 != "" && asset.Host != "" { // runners may keep it at different paths
+			w.Assets[i].Host = "pinned"
 		}
 	}
 	data, _ := json.Marshal(w) // it has only plain values, and a schema that was parsed
