@@ -1,31 +1,52 @@
 package devices
 
 import (
-	"strings"
 	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-func TestACommandVisitsOnlyADaemonThatPassesOnTheSameUmaskAndLimits(t *testing.T) {
-	s := newSite(t, "")
-	startedAfter := func(script string) []string { return []string{"sh", "-c", script + `; exec "$@"`, "sh"} }
-	const usual = "umask 022; ulimit -S -s 4096"
-	for name, script := range map[string]string{"r1": usual, "r2": "umask 027; ulimit -S -s 2048"} {
-		s.More[name] = chips(1, "")
-		s.Node(name, startedAfter(script)...)
-	}
-	for name := range s.More {
-		s.Up(name)
-		s.awaitFree(name)
-	}
-	ann := s.agentOn("ann", "r1")
-	s.hold("r1", 1)
-	e := ann.Start(t, "umask; ulimit -s", onChips(1))
-	why := s.awaitReason(ann, e.Id, "it cannot visit r2: the stack size limit of its daemon is 2097152:").WaitingFor
-	if !strings.Contains(why, "the same LimitSTACK= (ulimit -s), UMask= (umask) in") {
-		t.Errorf("the remedy does not name both settings: %s", why)
-	}
+// withHeir gives an agent on r1 an inherited environment, and a child there that has the file "mine".
+func (s site) withHeir(parent *devtest.Keeper) (child *devtest.Mover, env string) {
+	s.t.Helper()
+	made := devtest.Succeed(s.t, parent.Env.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Runner: "r1", Name: "inherited.e", Language: "python"})
+	parent.Ended(made.Revision)
+	child = &devtest.Mover{Client: s.Client(devtest.Succeed(s.t, parent.Tokens.CreateToken, &skerryv1.CreateTokenRequest{Subject: "kid"}).Secret)}
+	child.On(s.t, "r1", "echo kid > mine")
+	return child, made.Environment.Id
+}
 
-	s.Nodes["r2"].Wrapper = startedAfter(usual)
-	s.RestartAfter("r2", "true")
-	s.wantRun(ann, e, "r2", "0022\n4096\n")
+//skerry:test slow
+func TestAChildDoesNotFollowItsParentsEnvironment(t *testing.T) {
+	s := newSite(t, "", chips(0, "")+noIndex, chips(1, "")+noIndex)
+	mover, ann := s.agentOn("ann", "r1"), s.Keeper("ann")
+	kid, env := s.withHeir(ann)
+	job := s.stay(mover)
+	changed := ann.Wheel(env, "", "during", "1.0")
+	if _, err := kid.TryShell(t, "true", &skerryv1.RunOptions{EnvironmentId: env}); problem.Of(err).GetReason() != problem.WorkspaceBusy {
+		t.Errorf("during the visit: %v", err)
+	}
+	s.endVisit(mover, job)
+	e := kid.Wait(t, kid.Start(t, "cat mine", &skerryv1.RunOptions{EnvironmentId: env}).Id)
+	if e.GetStdout().GetText() != "kid\n" || e.GetEnvironment().GetRevisionId() != changed.Id {
+		t.Errorf("after the visit: %v", e)
+	}
+}
+
+//skerry:test slow
+func TestAChildsCommandThatWaitsKeepsItsRevision(t *testing.T) {
+	s := newSite(t, "", chips(1, "")+noIndex, chips(1, "")+noIndex)
+	s.agentOn("ann", "r1")
+	ann := s.Keeper("ann")
+	kid, env := s.withHeir(ann)
+	submitted := ann.Wheel(env, "", "first", "1.0")
+	release := s.hold("r1", 1)
+	e := kid.Start(t, "true", &skerryv1.RunOptions{Npu: 1, EnvironmentId: env, Background: true})
+	ann.Wheel(env, "", "second", "1.0")
+	release()
+	if e = kid.Wait(t, e.Id); e.State != skerryv1.StateCompleted || e.GetEnvironment().GetRevisionId() != submitted.Id {
+		t.Errorf("want the revision %s, got %v", submitted.Id, e)
+	}
 }

@@ -98,7 +98,7 @@ func movedFrom(view state.Reader, agent, runner string) *raftlogv1.Workspace {
 // the runner that the call names; "" for none.
 func (c environmentRouter) environmentRunner(ctx context.Context, id, named string) (string, error) {
 	const field = "options.environmentId"
-	to, err := c.routeByID(ctx, ids.Environment, field, id)
+	to, err := c.routeForUse(ctx, field, id)
 	if err != nil {
 		return "", err
 	}
@@ -118,7 +118,7 @@ func (c environmentRouter) baseOf(ctx context.Context, ws *raftlogv1.Workspace, 
 	if id == "" || slices.Contains(ws.GetEnvironmentIds(), id) {
 		return "", "", nil
 	}
-	to, err := c.routeByID(ctx, ids.Environment, "options.environmentId", id)
+	to, err := c.routeForUse(ctx, "options.environmentId", id)
 	if err != nil {
 		return "", "", err
 	}
@@ -143,6 +143,6 @@ func (c environmentRouter) findEnvironment(ctx context.Context, field, text stri
 	if id, err = c.environmentID(ctx, field, text); err != nil {
 		return "", "", err
 	}
-	to, err := c.routeByID(ctx, ids.Environment, field, id)
+	to, err := c.routeForUse(ctx, field, id)
 	return id, homeName(c.Router.Store.Read(), auth.Caller(ctx).Subject, to.Workspace.GetRunner()), err
 }

@@ -10,7 +10,6 @@ import (
 	"skerry.internal/internal/api/cleanup"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/internal/api/visit"
-	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -82,15 +81,18 @@ func (c environmentRouter) headOf(ctx context.Context, id string) (string, error
 	if id == "" {
 		return "", nil
 	}
-	to, err := c.routeByID(ctx, ids.Environment, "options.environmentId", id)
+	to, err := c.routeForUse(ctx, "options.environmentId", id)
 	if err != nil {
 		return "", err
 	}
 	res, err := Forward(ctx, to, &skerryv1.ListEnvironmentsRequest{}, to.Link.Environments.ListEnvironments, Reads)
-	for _, e := range msgOf(res).GetEnvironments() {
+	if err != nil {
+		return "", err
+	}
+	for _, e := range res.Msg.GetEnvironments() {
 		if e.GetId() == id {
 			return e.GetHead(), nil
 		}
 	}
-	return "", err
+	return c.inheritedHead(ctx, to, id)
 }
