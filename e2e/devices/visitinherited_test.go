@@ -24,9 +24,12 @@ func TestAChildDoesNotFollowItsParentsEnvironment(t *testing.T) {
 	mover, ann := s.agentOn("ann", "r1"), s.Keeper("ann")
 	kid, env := s.withHeir(ann)
 	job := s.stay(mover)
+	s.wantRun(kid, kid.Start(t, "cat mine", &skerryv1.RunOptions{EnvironmentId: env}), "r1", "kid\n")
+	s.wantRun(kid, kid.Start(t, "cat mine", &skerryv1.RunOptions{EnvironmentId: env, Runner: "r1"}), "r1", "kid\n")
+
 	changed := ann.Wheel(env, "", "during", "1.0")
 	if _, err := kid.TryShell(t, "true", &skerryv1.RunOptions{EnvironmentId: env}); problem.Of(err).GetReason() != problem.WorkspaceBusy {
-		t.Errorf("during the visit: %v", err)
+		t.Errorf("with an outdated copy at home: %v", err)
 	}
 	s.endVisit(mover, job)
 	e := kid.Wait(t, kid.Start(t, "cat mine", &skerryv1.RunOptions{EnvironmentId: env}).Id)

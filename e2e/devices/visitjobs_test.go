@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -106,7 +107,7 @@ label: Train
 description: Resumes from a checkpoint.
 argv: [/bin/sh, -c, "echo from $$RESUME; touch ckpt"]
 env: {RESUME: "${input:resume}"}
-inputs: [{name: resume, path: ckpt, optional: true}]
+inputs: [{name: resume, path: ckpt, optional: true}, {name: templates, path: templates, optional: true}]
 chips: {count: 1}
 time_limit: 1m
 `)
@@ -121,6 +122,7 @@ time_limit: 1m
 	resumes := submit()
 	ann.Prints(t, devtest.Beside(), "rm ckpt", "")
 	startsAfresh := submit()
+	ann.Prints(t, devtest.Beside(), "ln -s /workspace/mine templates", "") // no job may be given this
 	release()
 	s.wantRun(ann, resumes, "r2", "from /workspace/ckpt\n")
 	s.wantRun(ann, startsAfresh, "r2", "from\n")
@@ -177,4 +179,18 @@ func TestAllRanksOfAJobRunOneProgram(t *testing.T) {
 	if e := run("other.v1"); e.State != skerryv1.StateFailed || !strings.Contains(e.GetVerdict().GetDetail(), "other arguments or files") {
 		t.Errorf("ranks with other arguments: %v", e)
 	}
+}
+
+//skerry:test slow
+func TestAJobIsNotAcceptedWithoutItsManifest(t *testing.T) {
+	dir := t.TempDir()
+	writeShow(t, dir, "one", "Prints.")
+	s := newSite(t, "runner_grace: 5m\n", chips(0, ""), showRunner(dir))
+	ann := s.agentOn("ann", "r1")
+	ann.On(t, "r1", "echo {} > c.json")
+	s.Nodes["r2"].Kill()
+	s.Eventually("the job is refused", func() bool {
+		err := devtest.CallErr(ann.NPU.SubmitJob, &skerryv1.SubmitJobRequest{WorkloadId: "show.v1", ConfigPath: "c.json", Concurrent: new(true)})
+		return problem.Of(err).GetRetryable() && strings.Contains(err.Error(), "no connected runner has the workload")
+	})
 }

@@ -63,10 +63,10 @@ func (s held) resolve(ctx context.Context, h *skerryv1.Held) (_ *skerryv1.Comman
 // noteManifest records the workload of a job that has this runner's settings.
 func (s held) noteManifest(req *skerryv1.HoldExecutionRequest) {
 	job, settings := req.GetRequest().GetJob(), req.GetHeld().GetSettings()
-	if job == nil || settings == nil || visit.OnlyOwner(settings) || s.jobs.workloads == nil {
+	if job == nil || settings == nil || visit.OnlyOwner(settings) {
 		return
 	}
-	if work := s.jobs.workloads.Catalogue().Workload(job.GetWorkloadId()); work != nil {
+	if work := s.jobs.manifestOf(job.GetWorkloadId()); work != nil {
 		req.Request.ManifestDigest = manifestDigest(*work)
 	}
 }

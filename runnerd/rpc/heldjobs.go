@@ -35,7 +35,12 @@ func (s heldJobs) ReadJobConfig(ctx context.Context, req *connect.Request[skerry
 	}
 	defer func() { _ = root.Close() }()
 	out := &skerryv1.ReadJobConfigResponse{Inputs: map[string]bool{}}
-	for _, input := range req.Msg.GetOptionalInputs() {
+	inputs := req.Msg.GetOptionalInputs()
+	if work := s.jobs.manifestOf(req.Msg.GetWorkloadId()); work != nil { // the runner's last report may be outdated
+		out.HasWorkload = true
+		inputs = append(inputs, optionalInputs(work)...)
+	}
+	for _, input := range inputs {
 		// After any other error, the start looks again and reports it.
 		if _, err := root.Stat(input); err == nil || errors.Is(err, fs.ErrNotExist) {
 			out.Inputs[input] = err == nil
@@ -45,6 +50,14 @@ func (s heldJobs) ReadJobConfig(ctx context.Context, req *connect.Request[skerry
 		out.Config, err = manifest.ReadConfig(root, name)
 	}
 	return answer(out, configProblem(err))
+}
+
+// manifestOf returns nil if the runner has no such workload.
+func (s npuCalls) manifestOf(id string) *manifest.Workload {
+	if s.workloads == nil {
+		return nil
+	}
+	return s.workloads.Catalogue().Workload(id)
 }
 
 // optionalInputs returns the paths whose existence decides a job's arguments and variables.
@@ -57,15 +70,20 @@ func optionalInputs(w *manifest.Workload) (paths []string) {
 	return paths
 }
 
-// restoreInputs gives a job the optional inputs that existed when it was accepted, and no others.
+// withoutAbsentInputs returns a copy of a workload that lacks the optional inputs which did not exist when its job was accepted.
+func withoutAbsentInputs(w manifest.Workload, existed map[string]bool) *manifest.Workload {
+	w.Inputs = slices.DeleteFunc(slices.Clone(w.Inputs), func(in manifest.Input) bool {
+		there, known := existed[path.Clean(in.Path)]
+		return in.Optional && in.From == "" && known && !there
+	})
+	return &w
+}
+
+// restoreInputs gives a job the optional inputs that existed when it was accepted, even if they have gone.
 func restoreInputs(w *manifest.Workload, existed map[string]bool, inputs map[string]string) {
 	for _, in := range w.Inputs {
-		there, known := existed[path.Clean(in.Path)]
-		if !known || !in.Optional || in.From != "" {
-			continue
-		}
-		if delete(inputs, in.Name); there {
-			inputs[in.Name] = path.Clean(in.Path)
+		if name := path.Clean(in.Path); in.From == "" && existed[name] {
+			inputs[in.Name] = name
 		}
 	}
 }

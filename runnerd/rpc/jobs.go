@@ -222,6 +222,7 @@ func jobConfig(ctx context.Context, w *workspace.Workspace, work *manifest.Workl
 		return nil, err
 	}
 	defer leave()
+	work = withoutAbsentInputs(*work, accepted.GetJobInputs())
 	if accepted.JobConfig != nil {
 		config, err = work.CheckConfigData(root, name, accepted.JobConfig)
 	} else {

@@ -258,8 +258,10 @@ func (x *HeldSkill) GetTree() string {
 type ReadJobConfigRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty if the job has no config.
-	ConfigPath     string   `protobuf:"bytes,1,opt,name=config_path,json=configPath,proto3" json:"config_path,omitempty"`
+	ConfigPath string `protobuf:"bytes,1,opt,name=config_path,json=configPath,proto3" json:"config_path,omitempty"`
+	// The runner adds those of its own workload with this id.
 	OptionalInputs []string `protobuf:"bytes,2,rep,name=optional_inputs,json=optionalInputs,proto3" json:"optional_inputs,omitempty"`
+	WorkloadId     string   `protobuf:"bytes,3,opt,name=workload_id,json=workloadId,proto3" json:"workload_id,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -308,11 +310,19 @@ func (x *ReadJobConfigRequest) GetOptionalInputs() []string {
 	return nil
 }
 
+func (x *ReadJobConfigRequest) GetWorkloadId() string {
+	if x != nil {
+		return x.WorkloadId
+	}
+	return ""
+}
+
 type ReadJobConfigResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Config []byte                 `protobuf:"bytes,1,opt,name=config,proto3,oneof" json:"config,omitempty"`
 	// As HeldRequest.job_inputs.
 	Inputs        map[string]bool `protobuf:"bytes,2,rep,name=inputs,proto3" json:"inputs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	HasWorkload   bool            `protobuf:"varint,3,opt,name=has_workload,json=hasWorkload,proto3" json:"has_workload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -359,6 +369,13 @@ func (x *ReadJobConfigResponse) GetInputs() map[string]bool {
 		return x.Inputs
 	}
 	return nil
+}
+
+func (x *ReadJobConfigResponse) GetHasWorkload() bool {
+	if x != nil {
+		return x.HasWorkload
+	}
+	return false
 }
 
 type SubmitHeldJobRequest struct {
@@ -1858,14 +1875,17 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\tHeldSkill\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x12\n" +
-	"\x04tree\x18\x02 \x01(\tR\x04tree\"`\n" +
+	"\x04tree\x18\x02 \x01(\tR\x04tree\"\x81\x01\n" +
 	"\x14ReadJobConfigRequest\x12\x1f\n" +
 	"\vconfig_path\x18\x01 \x01(\tR\n" +
 	"configPath\x12'\n" +
-	"\x0foptional_inputs\x18\x02 \x03(\tR\x0eoptionalInputs\"\xc0\x01\n" +
+	"\x0foptional_inputs\x18\x02 \x03(\tR\x0eoptionalInputs\x12\x1f\n" +
+	"\vworkload_id\x18\x03 \x01(\tR\n" +
+	"workloadId\"\xe3\x01\n" +
 	"\x15ReadJobConfigResponse\x12\x1b\n" +
 	"\x06config\x18\x01 \x01(\fH\x00R\x06config\x88\x01\x01\x12D\n" +
-	"\x06inputs\x18\x02 \x03(\v2,.skerry.v1.ReadJobConfigResponse.InputsEntryR\x06inputs\x1a9\n" +
+	"\x06inputs\x18\x02 \x03(\v2,.skerry.v1.ReadJobConfigResponse.InputsEntryR\x06inputs\x12!\n" +
+	"\fhas_workload\x18\x03 \x01(\bR\vhasWorkload\x1a9\n" +
 	"\vInputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01B\t\n" +

@@ -78,7 +78,7 @@ func (d *Director) offer(ctx context.Context, head *links.Link, id string, m *sk
 // refuses reports whether an error of join says that the runner will not take the rank.
 // A full disk counts, because another runner may have space.
 func refuses(err error) bool {
-	if problem.Of(err).GetField() == "workloadId" { // the runner lacks the job's workload, or has another program under its id
+	if p := problem.Of(err); p.GetField() != "" && !p.GetRetryable() { // the runner lacks something that the request names
 		return true
 	}
 	e := rpcerr.From(err)

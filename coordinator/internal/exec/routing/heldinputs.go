@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/fleet/fit"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -19,7 +20,7 @@ func (x runnerExecutor) holdInputs(ctx context.Context, l launch, to Target, nee
 		return nil
 	}
 	if l.body.GetJob() != nil {
-		return l.holdConfig(ctx, to, x.router.optionalInputs(need.GetWorkloadId()))
+		return x.holdConfig(ctx, l, to)
 	}
 	home, err := x.router.Reach(&raftlogv1.Workspace{Agent: to.Workspace.GetAgent(), Runner: state.HomeOf(to.Workspace)})
 	if err != nil || home.skills == nil {
@@ -36,21 +37,22 @@ func (x runnerExecutor) holdInputs(ctx context.Context, l launch, to Target, nee
 	return err
 }
 
-// optionalInputs returns the paths of a workload's optional inputs on any runner.
-func (c *Router) optionalInputs(workload string) (paths []string) {
+// optionalInputs returns the paths of a workload's optional inputs on any connected runner, and whether one has the workload.
+func (c *Router) optionalInputs(workload string) (paths []string, known bool) {
 	for _, l := range c.Links.All() {
-		paths = append(paths, fit.WorkloadOf(l.Inventory().Scheduling, workload).GetOptionalInputs()...)
+		if w := fit.WorkloadOf(l.Inventory().Scheduling, workload); w != nil {
+			paths = append(paths, w.GetOptionalInputs()...)
+			known = true
+		}
 	}
 	slices.Sort(paths)
-	return slices.Compact(paths)
+	return slices.Compact(paths), known
 }
 
-func (l launch) holdConfig(ctx context.Context, to Target, optionalInputs []string) error {
-	name := l.body.GetJob().GetConfigPath()
-	if name == "" && len(optionalInputs) == 0 {
-		return nil
-	}
-	req := connect.NewRequest(&skerryv1.ReadJobConfigRequest{ConfigPath: name, OptionalInputs: optionalInputs})
+func (x runnerExecutor) holdConfig(ctx context.Context, l launch, to Target) error {
+	job := l.body.GetJob()
+	inputs, known := x.router.optionalInputs(job.GetWorkloadId())
+	req := connect.NewRequest(&skerryv1.ReadJobConfigRequest{ConfigPath: job.GetConfigPath(), OptionalInputs: inputs, WorkloadId: job.GetWorkloadId()})
 	to.address(ctx, req.Header())
 	res, err := to.Link.HeldJobs.ReadJobConfig(ctx, req)
 	if connect.CodeOf(err) == connect.CodeUnimplemented { // a runner of 0.7
@@ -58,6 +60,12 @@ func (l launch) holdConfig(ctx context.Context, to Target, optionalInputs []stri
 	}
 	if err != nil {
 		return to.Failure(ctx, err, Reads)
+	}
+	if !known && !res.Msg.GetHasWorkload() { // without its manifest, the job would get the inputs of its start
+		e := problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "repeat the call when a runner that has it is up",
+			"no connected runner has the workload %.64q", job.GetWorkloadId())
+		e.Field = "workloadId"
+		return e.Retry()
 	}
 	l.body.JobConfig = res.Msg.Config
 	l.body.JobInputs = res.Msg.GetInputs()

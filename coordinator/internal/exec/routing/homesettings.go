@@ -94,5 +94,6 @@ func (c environmentRouter) headOf(ctx context.Context, id string) (string, error
 			return e.GetHead(), nil
 		}
 	}
-	return c.inheritedHead(ctx, to, id)
+	e, err := c.inherited(ctx, to, id)
+	return e.GetHead(), err
 }

@@ -13,39 +13,45 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// routeForUse finds the runner on which the caller can run something in an environment. It refuses an ancestor's
-// environment that has left on a visit, because the caller's files are not there.
+// routeForUse finds the runner on which the caller can run something in an environment. An inherited environment
+// that has left on a visit is used at its home, which keeps a copy, unless that copy is outdated.
 func (c environmentRouter) routeForUse(ctx context.Context, field, id string) (Target, error) {
 	away, err := c.routeByID(ctx, ids.Environment, field, id)
 	owner := c.Router.Store.Read().WorkspaceWith(id)
 	if err != nil || owner.GetVisitHome() == "" || owner.GetAgent() == auth.Caller(ctx).Subject {
 		return away, err
 	}
-	head, err := c.inheritedHead(ctx, away, id)
-	if err != nil || head == "" { // the runner refuses it
-		return away, err
+	current, err := c.inherited(ctx, away, id)
+	if err != nil {
+		return Target{}, err
+	}
+	home, err := c.Router.reachRunner(ctx, owner.GetVisitHome())
+	if err != nil {
+		return Target{}, err
+	}
+	kept, err := c.inherited(ctx, home, id)
+	if err != nil || kept.GetHead() == current.GetHead() { // the home refuses one that the caller may not use
+		return home, err
 	}
 	e := problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "repeat the call after that visit has ended",
-		"the environment is on a visit to runner %q, with its owner's workspace", owner.GetRunner())
+		"the environment was changed while its owner's workspace visits runner %q", owner.GetRunner())
 	e.Field = field
 	return Target{}, e.Retry()
 }
 
-// inheritedHead returns the current revision on a runner of an environment that an ancestor of the caller
-// shares with its descendants. It returns "" for any other. A runner lists an environment only for its owner.
-func (c environmentRouter) inheritedHead(ctx context.Context, at Target, id string) (string, error) {
-	view := c.Router.Store.Read()
-	for owner := view.Agent(auth.Caller(ctx).Subject).GetParent(); owner != ""; owner = view.Agent(owner).GetParent() {
-		at.Workspace = &raftlogv1.Workspace{Agent: owner, Runner: at.Link.Name}
-		res, err := Forward(ctx, at, &skerryv1.ListEnvironmentsRequest{}, at.Link.Environments.ListEnvironments, Reads)
-		if err != nil {
-			return "", err
-		}
-		for _, e := range res.Msg.GetEnvironments() {
-			if e.GetId() == id && strings.HasPrefix(e.GetName(), skerryv1.InheritedPrefix) {
-				return e.GetHead(), nil
-			}
-		}
+// inherited returns another agent's environment as a runner has it, or nil if the caller may not use it.
+// Admins may use any, and other agents the inherited ones of their top-level agent.
+func (c environmentRouter) inherited(ctx context.Context, at Target, id string) (*skerryv1.Environment, error) {
+	caller := auth.Caller(ctx)
+	// A runner shows an environment only to its owner and to admins.
+	at.Workspace = &raftlogv1.Workspace{Agent: c.Router.Store.Read().Root(caller.Subject), Runner: at.Link.Name}
+	res, err := Forward(ctx, at, &skerryv1.ListRevisionsRequest{EnvironmentId: id}, at.Link.Environments.ListRevisions, Reads)
+	if connect.CodeOf(err) == connect.CodeNotFound {
+		return nil, nil
 	}
-	return "", nil
+	e := msgOf(res).GetEnvironment()
+	if caller.Role != skerryv1.RoleAdmin && !strings.HasPrefix(e.GetName(), skerryv1.InheritedPrefix) {
+		return nil, err
+	}
+	return e, err
 }
