@@ -33,6 +33,9 @@ func (c environmentRouter) bindToBase(ctx context.Context, ws *raftlogv1.Workspa
 	if runner != "" {
 		need.SharedEnvironment = name
 		need.RunnerReason = "it uses that runner's shared environment " + name
+		if name == id {
+			need.RunnerReason = "it uses another agent's environment there"
+		}
 	}
 	return err
 }

@@ -6,8 +6,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/internal/api/visit"
-	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -24,7 +24,7 @@ func (c environmentRouter) usableAtHome(ctx context.Context, field, text, named,
 	if err != nil || id == "" {
 		return "", err
 	}
-	now, err := c.routeByID(ctx, ids.Environment, field, id)
+	now, err := c.routeForUse(ctx, field, id)
 	if err != nil || now.Link.Name == home {
 		return id, err
 	}
@@ -47,7 +47,14 @@ func (c environmentRouter) usableAtHome(ctx context.Context, field, text, named,
 func (c InstanceRouter) AwaitEnvironment(ctx context.Context, runner, id string) error {
 	selector := &skerryv1.WorkspaceSelector{Runner: runner}
 	ws := c.Router.selected(ctx, selector)
-	if id == "" || ws == nil {
+	if id == "" {
+		return nil
+	}
+	if owner := c.Router.Store.Read().WorkspaceWith(id); owner != nil && owner.GetAgent() != auth.Caller(ctx).Subject {
+		_, _, err := c.Router.environments().findEnvironment(ctx, "latestEnvironment", id) // it refuses an outdated copy
+		return err
+	}
+	if ws == nil {
 		return nil
 	}
 	if ws.GetVisitHome() != "" {

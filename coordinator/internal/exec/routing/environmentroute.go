@@ -24,13 +24,7 @@ func (c *Router) environments() environmentRouter { return environmentRouter{c} 
 // that are malformed, or of runners that are unknown or not for the token, all get
 // the same error.
 func (c environmentRouter) routeByID(ctx context.Context, kind ids.Kind, field, text string) (Target, error) {
-	missing := problem.Missing(field, "no such %s", map[ids.Kind]string{ids.Environment: "environment", ids.Revision: "revision"}[kind])
-	switch kind {
-	case ids.Environment:
-		missing = missing.Suggest("choose a name or ID from %s", action.ListEnvironments)
-	case ids.Revision:
-		missing = missing.Suggest("use an ID (rev_...) from %s", action.ListRevisions)
-	}
+	missing := missingByID(kind, field)
 	id, err := ids.Parse(kind, text)
 	if err != nil {
 		return Target{}, missing
@@ -39,14 +33,74 @@ func (c environmentRouter) routeByID(ctx context.Context, kind ids.Kind, field, 
 	if err != nil {
 		return Target{}, err
 	}
-	// An environment that has left with a visiting workspace still belongs to the home.
-	if runner == "" || !auth.Caller(ctx).Allows(cmp.Or(c.Router.Store.Read().WorkspaceWith(text).GetVisitHome(), runner)) {
+	scope, err := c.scopeOf(ctx, kind, text, runner)
+	if err != nil {
+		return Target{}, err
+	}
+	if runner == "" || !auth.Caller(ctx).Allows(scope) {
 		return Target{}, missing
 	}
 	if err := c.checkKept(runner); err != nil {
 		return Target{}, err
 	}
-	return c.Router.reachRunner(ctx, runner)
+	to, err := c.Router.reachRunner(ctx, runner)
+	if err != nil || kind != ids.Environment {
+		return to, err
+	}
+	left, err := c.leftBy(ctx, to, text)
+	if err != nil || left == nil {
+		return to, err
+	}
+	if !left.GetRestore().GetVisit() {
+		return Target{}, missing
+	}
+	if err := c.awaitMove(ctx, left); err != nil {
+		return Target{}, err
+	}
+	return c.routeByID(ctx, kind, field, text)
+}
+
+func missingByID(kind ids.Kind, field string) *problem.Error {
+	if kind == ids.Revision {
+		return problem.Missing(field, "no such revision").Suggest("use an ID (rev_...) from %s", action.ListRevisions)
+	}
+	return problem.Missing(field, "no such environment").Suggest("choose a name or ID from %s", action.ListEnvironments)
+}
+
+// leftBy returns the workspace whose copy on a runner may have an environment that is not active there, or nil.
+// The runner still finds such an environment by its id, although it may have been changed or deleted since.
+func (c environmentRouter) leftBy(ctx context.Context, at Target, id string) (left *raftlogv1.Workspace, _ error) {
+	view, caller := c.Router.Store.Read(), auth.Caller(ctx).Subject
+	owners := slices.Compact([]string{caller, view.Root(caller)})
+	for _, agent := range owners {
+		b := view.BranchOf(agent, at.Link.Name)
+		ws := view.Workspace(b.GetWorkspace())
+		if ws.GetRestore().GetVisit() || b.GetCopy() && left == nil {
+			left = ws
+		}
+	}
+	if left == nil {
+		return nil, nil
+	}
+	for _, agent := range owners {
+		at.Workspace = &raftlogv1.Workspace{Agent: agent, Runner: at.Link.Name}
+		res, err := Forward(ctx, at, &skerryv1.ListEnvironmentsRequest{}, at.Link.Environments.ListEnvironments, Reads)
+		if err != nil || slices.ContainsFunc(res.Msg.GetEnvironments(), func(e *skerryv1.Environment) bool { return e.GetId() == id }) {
+			return nil, err
+		}
+	}
+	return left, nil
+}
+
+// awaitMove waits a limited time until a workspace has arrived. The caller does not delay its next move.
+func (c environmentRouter) awaitMove(ctx context.Context, ws *raftlogv1.Workspace) error {
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	ws, err := c.Router.Admit(ctx, ws)
+	if err != nil {
+		return err
+	}
+	return Usable(ws)
 }
 
 // environmentHome returns the runner that has an environment or revision that was

@@ -10,7 +10,6 @@ import (
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/state"
-	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -91,7 +90,7 @@ func (c environmentRouter) routeCreation(ctx context.Context, req *skerryv1.Crea
 	}
 	req.Base = base
 	if base != "" && w.runner == "" {
-		to, err := c.routeByID(ctx, ids.Environment, "base", base)
+		to, err := c.routeForUse(ctx, "base", base)
 		if err != nil {
 			return Target{}, err
 		}

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -16,30 +17,53 @@ import (
 // routeForUse finds the runner on which the caller can run something in an environment. An inherited environment
 // that has left on a visit is used at its home, which keeps a copy, unless that copy is outdated.
 func (c environmentRouter) routeForUse(ctx context.Context, field, id string) (Target, error) {
-	away, err := c.routeByID(ctx, ids.Environment, field, id)
-	owner := c.Router.Store.Read().WorkspaceWith(id)
-	if err != nil || owner.GetVisitHome() == "" || owner.GetAgent() == auth.Caller(ctx).Subject {
-		return away, err
+	if err := c.awaitOwner(ctx, id); err != nil {
+		return Target{}, err
 	}
-	current, err := c.inherited(ctx, away, id)
+	found, err := c.routeByID(ctx, ids.Environment, field, id)
 	if err != nil {
 		return Target{}, err
+	}
+	view, caller := c.Router.Store.Read(), auth.Caller(ctx).Subject
+	recorded := view.WorkspaceWith(id)
+	// The id of an environment that was created on a visit is recorded only at the next move.
+	owner := cmp.Or(recorded, view.WorkspaceOf(view.Root(caller), found.Link.Name))
+	if owner.GetVisitHome() == "" || owner.GetAgent() == caller {
+		return found, nil
+	}
+	current, err := c.inherited(ctx, found, id)
+	if err != nil || current == nil && recorded == nil {
+		return found, err
+	}
+	if current == nil {
+		return Target{}, cmp.Or[error](Usable(c.Router.Store.Read().Workspace(recorded.GetId())), missingByID(ids.Environment, field))
 	}
 	home, err := c.Router.reachRunner(ctx, owner.GetVisitHome())
 	if err != nil {
 		return Target{}, err
 	}
-	kept, err := c.inherited(ctx, home, id)
-	if err != nil || kept.GetHead() == current.GetHead() { // the home refuses one that the caller may not use
+	if kept, err := c.inherited(ctx, home, id); err != nil || kept != nil && kept.GetHead() == current.GetHead() {
 		return home, err
 	}
 	e := problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "repeat the call after that visit has ended",
-		"the environment was changed while its owner's workspace visits runner %q", owner.GetRunner())
+		"the environment was created or changed while its owner's workspace visits runner %q", owner.GetRunner())
 	e.Field = field
 	return Target{}, e.Retry()
 }
 
-// inherited returns another agent's environment as a runner has it, or nil if the caller may not use it.
+// awaitOwner waits for a move of the workspace that has an environment, if the caller may use that without owning it.
+// A workspace that returns counts as at home before its environments have arrived.
+func (c environmentRouter) awaitOwner(ctx context.Context, id string) error {
+	view, caller := c.Router.Store.Read(), auth.Caller(ctx)
+	ws := view.WorkspaceWith(id)
+	mayUse := caller.Role == skerryv1.RoleAdmin || ws.GetAgent() == view.Root(caller.Subject)
+	if !ws.GetRestore().GetVisit() || ws.GetAgent() == caller.Subject || !mayUse {
+		return nil
+	}
+	return c.awaitMove(ctx, ws)
+}
+
+// inherited returns another agent's environment as a runner has it, or nil if it is shared or the caller may not use it.
 // Admins may use any, and other agents the inherited ones of their top-level agent.
 func (c environmentRouter) inherited(ctx context.Context, at Target, id string) (*skerryv1.Environment, error) {
 	caller := auth.Caller(ctx)
@@ -50,7 +74,7 @@ func (c environmentRouter) inherited(ctx context.Context, at Target, id string) 
 		return nil, nil
 	}
 	e := msgOf(res).GetEnvironment()
-	if caller.Role != skerryv1.RoleAdmin && !strings.HasPrefix(e.GetName(), skerryv1.InheritedPrefix) {
+	if e.GetShared() || caller.Role != skerryv1.RoleAdmin && !strings.HasPrefix(e.GetName(), skerryv1.InheritedPrefix) {
 		return nil, err
 	}
 	return e, err

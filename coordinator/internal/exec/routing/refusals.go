@@ -73,7 +73,7 @@ func FollowsWorkspace(refusal error) bool {
 	}
 	p := problem.Of(refusal)
 	field := strings.TrimPrefix(p.GetField(), "options.")
-	aboutContent := field == "environmentId" || strings.HasPrefix(field, "configPath")
+	aboutContent := field == "environmentId" || strings.HasPrefix(field, "configPath") || strings.HasPrefix(field, "inputs/")
 	aboutHost := p.GetReason() == problem.Unsupported || p.GetRetryable()
 	return aboutContent && !aboutHost
 }

@@ -2,8 +2,8 @@ package artifact
 
 import (
 	"cmp"
-	"slices"
 
+	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -18,26 +18,16 @@ func runnerToRecord(view state.Reader, home, keeper string) string {
 	return home
 }
 
-// DeclaredOn returns the home that a version's workspace had at the declaration. Before state.ArtifactHomeVersion, a version
-// recorded the visited runner. It is taken for a visit's if nothing shows that the workspace ever had another home.
+// DeclaredOn returns the home that a version's workspace had at the declaration.
+// Before state.ArtifactHomeVersion, a version recorded the visited runner.
 func DeclaredOn(view state.Reader, v *raftlogv1.ArtifactVersion) string {
-	ws, recorded := view.Workspace(v.GetWorkspace()), v.GetRunner()
-	home := state.HomeOf(ws)
-	if ws == nil || home == recorded || view.PoolRunner(home) || state.PilotName.MatchString(recorded) {
-		return recorded
-	}
-	// A migration leaves an ordinary branch, and a visit leaves a copy.
-	wasHome := func(b *raftlogv1.Branch) bool { return b.GetRunner() == recorded && !b.GetCopy() }
-	if madeOn(view, ids.Workspace, ws.GetId()) != home || slices.ContainsFunc(view.BranchesOfWorkspace(ws.GetId()), wasHome) {
-		return recorded
-	}
-	return home
+	return routing.HomeWhileOn(view, v.GetWorkspace(), v.GetRunner())
 }
 
 // homeWithoutCopy returns the home that lacks a version or a recipe which was made during a visit, or "".
 func homeWithoutCopy(view state.Reader, v *raftlogv1.ArtifactVersion) string {
 	home := state.HomeOf(view.Workspace(v.GetWorkspace()))
-	if home == "" || state.HasCopy(v, home) || view.PoolRunner(home) || madeOn(view, ids.ArtifactVersion, v.GetId()) == home {
+	if home == "" || state.HasCopy(v, home) || view.PoolRunner(home) || routing.MadeOn(view, ids.ArtifactVersion, v.GetId()) == home {
 		return ""
 	}
 	// A recipe has the id of its version in place of an artifact's.
@@ -45,13 +35,4 @@ func homeWithoutCopy(view state.Reader, v *raftlogv1.ArtifactVersion) string {
 		return ""
 	}
 	return home
-}
-
-// madeOn returns the runner whose number an id carries, or "".
-func madeOn(view state.Reader, kind ids.Kind, text string) string {
-	id, err := ids.Parse(kind, text)
-	if err != nil {
-		return ""
-	}
-	return view.RunnerByNumber(id.Runner()).GetName()
 }

@@ -202,8 +202,14 @@ func (s *Service) ownTransfer(ctx context.Context, id string) (*raftlogv1.Transf
 // ownsTransfer: the caller's agent started it, between runners that its token is for.
 // The record has the runners that its workspaces were on, which they may have been visiting.
 func ownsTransfer(view state.Reader, id auth.Identity, t *raftlogv1.Transfer) bool {
-	source := id.Allows(t.GetSourceRunner()) || t.GetSourceBranch() == "" && id.MayUse(view, view.Workspace(t.GetSource()))
-	target := id.Allows(t.GetTargetRunner()) || id.MayUse(view, view.Workspace(t.GetTarget()))
+	allows := func(workspace, runner string) bool {
+		return id.Allows(routing.HomeWhileOn(view, workspace, runner)) || id.MayUse(view, view.Workspace(workspace))
+	}
+	source := allows(t.GetSource(), t.GetSourceRunner())
+	if t.GetSourceBranch() != "" {
+		source = id.Allows(t.GetSourceRunner())
+	}
+	target := allows(t.GetTarget(), t.GetTargetRunner())
 	return t.GetAgent() == id.Subject && source && target
 }
 

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/format/units"
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -133,6 +134,9 @@ func (c *choices) refusal(home string) error {
 		return rpcerr.Unreachable(c.down)
 	default:
 		e = c.noRunner(home)
+	}
+	if _, err := ids.Parse(ids.Environment, c.base); err == nil { // only an inherited one has no name here, and it cannot be a base
+		return e.Suggest("create an environment of your own, which moves with the workspace")
 	}
 	if c.base != "" {
 		return e.Suggest("create your own environment with %s as its base, and use that one, which moves with the workspace", c.base)
