@@ -119,10 +119,17 @@ func TestAVisitsCopyRevivesNoDeletedEnvironment(t *testing.T) {
 	wantGone(fromHome)
 
 	remove(made.Environment.Id)
+	boss := &devtest.Mover{Client: s.Client(devtest.Succeed(t, s.CA.Tokens.CreateToken, &skerryv1.CreateTokenRequest{Subject: "boss", Role: skerryv1.RoleAdmin}).Secret)}
 	release()
 	s.wantRun(mover, mover.Start(t, "true", &skerryv1.RunOptions{Npu: 1, RunnerSelector: []string{"pick=me"}}), "r3", "")
 	s.awaitHome(mover)
 	wantGone(made.Environment.Id)
+	if e, err := boss.TryShell(t, "true", &skerryv1.RunOptions{EnvironmentId: made.Environment.Id}); problem.Of(err).GetReason() != problem.NotFound {
+		t.Errorf("an admin's command: %v, %v", e, err)
+	}
+	if err := devtest.CallErr(ann.Env.GetRevision, &skerryv1.GetRevisionRequest{RevisionId: made.Revision.Id}); problem.Of(err).GetReason() != problem.NotFound {
+		t.Errorf("its revision: %v", err)
+	}
 }
 
 //skerry:test slow
@@ -138,5 +145,41 @@ func TestAVisitingChildGetsARecipeWithItsParentsEnvironment(t *testing.T) {
 	declared := devtest.Succeed(t, artifacts.DeclareArtifacts, &skerryv1.DeclareArtifactsRequest{Paths: []string{"result"}}).Results[0]
 	if state := declared.GetArtifact().GetLatest().GetRecipe().GetState(); state == "" || state == "none" {
 		t.Errorf("declared: %v", declared)
+	}
+}
+
+//skerry:test slow
+func TestAVisitRevivesNoEnvironmentOnAFormerHome(t *testing.T) {
+	s := newSite(t, "", chips(0, "")+noIndex, chips(1, "")+noIndex, chips(0, "")+noIndex)
+	mover, ann := s.agentOn("ann", "r1"), s.Keeper("ann")
+	kid, env := s.withHeir(ann)
+	s.MustReassign(s.workspace(mover).Id, "r3", false)
+	mover.On(t, "r3", "true")
+	s.wantEnvironmentRefusal(kid, env, problem.InvalidArgument) // its files are still on r1
+	devtest.Succeed(t, ann.Env.DeleteEnvironment, &skerryv1.DeleteEnvironmentRequest{EnvironmentId: env})
+	s.endVisit(mover, s.stay(mover))
+	s.wantEnvironmentRefusal(mover, env, problem.NotFound)
+	s.wantEnvironmentRefusal(kid, env, problem.NotFound)
+}
+
+//skerry:test slow
+func TestAnAdminsChangeOutlastsTheOwnersReturn(t *testing.T) {
+	s := newSite(t, "", chips(0, "")+noIndex, chips(1, "")+noIndex)
+	mover, ann := s.agentOn("ann", "r1"), s.Keeper("ann")
+	env := ann.MakeEnvironment(t)
+	job := s.stay(mover)
+	revision := ann.Wheel(env, "", "during", "1.0").Id
+	mover.Prints(t, devtest.Beside(), "head -c 64M /dev/urandom > big", "") // so that the return takes a while
+	s.Cancel(mover.Client, job.Id)
+	s.Eventually("the return has begun", func() bool { return s.workspace(mover).Visiting == "" })
+	admin := rpc.NewEnvironmentServiceClient(s.Connection(s.Ready.Token))
+	s.Eventually("the environment is deleted", func() bool {
+		return devtest.CallErr(admin.DeleteEnvironment, &skerryv1.DeleteEnvironmentRequest{EnvironmentId: env}) == nil
+	})
+
+	s.awaitHome(mover)
+	s.wantEnvironmentRefusal(mover, env, problem.NotFound)
+	if err := devtest.CallErr(ann.Env.GetRevision, &skerryv1.GetRevisionRequest{RevisionId: revision}); problem.Of(err).GetReason() != problem.NotFound {
+		t.Errorf("its revision: %v", err)
 	}
 }

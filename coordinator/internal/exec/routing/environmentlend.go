@@ -3,7 +3,6 @@ package routing
 import (
 	"context"
 
-	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -21,12 +20,12 @@ func (l Lender) Lend(ctx context.Context, to Target, use *skerryv1.EnvironmentUs
 	if err != nil {
 		return nil, err
 	}
-	inherited, err := l.Router.environments().inherited(ctx, source, use.GetEnvironmentId())
+	e, err := l.Router.environments().usableAt(ctx, source.Link.Name, ids.Environment, use.GetEnvironmentId())
 	if err != nil {
 		return nil, err
 	}
-	if inherited != nil { // a runner offers a revision only to its owner
-		source.Workspace = &raftlogv1.Workspace{Agent: l.Router.Store.Read().Root(auth.Caller(ctx).Subject), Runner: source.Link.Name}
+	if e != nil && !e.GetShared() && e.GetAgent() != source.Workspace.GetAgent() { // a runner offers a revision only to its owner
+		source.Workspace = &raftlogv1.Workspace{Agent: e.GetAgent(), Runner: source.Link.Name}
 	}
 	req := &skerryv1.OfferEnvironmentRequest{EnvironmentId: use.GetEnvironmentId(), RevisionId: use.GetRevisionId(), ForRecipe: true}
 	offer, err := Forward(ctx, source, req, source.Link.Transfers.OfferEnvironment, Reads)

@@ -24,10 +24,15 @@ func (c *Router) environments() environmentRouter { return environmentRouter{c} 
 // that are malformed, or of runners that are unknown or not for the token, all get
 // the same error.
 func (c environmentRouter) routeByID(ctx context.Context, kind ids.Kind, field, text string) (Target, error) {
-	missing := missingByID(kind, field)
+	found, err := c.locate(ctx, kind, field, text)
+	return found.Target, err
+}
+
+// lastKnownAt is routeByID by the coordinator's records alone.
+func (c environmentRouter) lastKnownAt(ctx context.Context, kind ids.Kind, field, text string) (Target, error) {
 	id, err := ids.Parse(kind, text)
 	if err != nil {
-		return Target{}, missing
+		return Target{}, missingByID(kind, field)
 	}
 	runner, err := c.environmentHome(ctx, text, c.Router.Store.Read().RunnerByNumber(id.Runner()).GetName())
 	if err != nil {
@@ -38,26 +43,12 @@ func (c environmentRouter) routeByID(ctx context.Context, kind ids.Kind, field, 
 		return Target{}, err
 	}
 	if runner == "" || !auth.Caller(ctx).Allows(scope) {
-		return Target{}, missing
+		return Target{}, missingByID(kind, field)
 	}
 	if err := c.checkKept(runner); err != nil {
 		return Target{}, err
 	}
-	to, err := c.Router.reachRunner(ctx, runner)
-	if err != nil || kind != ids.Environment {
-		return to, err
-	}
-	left, err := c.leftBy(ctx, to, text)
-	if err != nil || left == nil {
-		return to, err
-	}
-	if !left.GetRestore().GetVisit() {
-		return Target{}, missing
-	}
-	if err := c.awaitMove(ctx, left); err != nil {
-		return Target{}, err
-	}
-	return c.routeByID(ctx, kind, field, text)
+	return c.Router.reachRunner(ctx, runner)
 }
 
 func missingByID(kind ids.Kind, field string) *problem.Error {
@@ -65,42 +56,6 @@ func missingByID(kind ids.Kind, field string) *problem.Error {
 		return problem.Missing(field, "no such revision").Suggest("use an ID (rev_...) from %s", action.ListRevisions)
 	}
 	return problem.Missing(field, "no such environment").Suggest("choose a name or ID from %s", action.ListEnvironments)
-}
-
-// leftBy returns the workspace whose copy on a runner may have an environment that is not active there, or nil.
-// The runner still finds such an environment by its id, although it may have been changed or deleted since.
-func (c environmentRouter) leftBy(ctx context.Context, at Target, id string) (left *raftlogv1.Workspace, _ error) {
-	view, caller := c.Router.Store.Read(), auth.Caller(ctx).Subject
-	owners := slices.Compact([]string{caller, view.Root(caller)})
-	for _, agent := range owners {
-		b := view.BranchOf(agent, at.Link.Name)
-		ws := view.Workspace(b.GetWorkspace())
-		if ws.GetRestore().GetVisit() || b.GetCopy() && left == nil {
-			left = ws
-		}
-	}
-	if left == nil {
-		return nil, nil
-	}
-	for _, agent := range owners {
-		at.Workspace = &raftlogv1.Workspace{Agent: agent, Runner: at.Link.Name}
-		res, err := Forward(ctx, at, &skerryv1.ListEnvironmentsRequest{}, at.Link.Environments.ListEnvironments, Reads)
-		if err != nil || slices.ContainsFunc(res.Msg.GetEnvironments(), func(e *skerryv1.Environment) bool { return e.GetId() == id }) {
-			return nil, err
-		}
-	}
-	return left, nil
-}
-
-// awaitMove waits a limited time until a workspace has arrived. The caller does not delay its next move.
-func (c environmentRouter) awaitMove(ctx context.Context, ws *raftlogv1.Workspace) error {
-	ctx, leave := context.WithCancel(ctx)
-	defer leave()
-	ws, err := c.Router.Admit(ctx, ws)
-	if err != nil {
-		return err
-	}
-	return Usable(ws)
 }
 
 // environmentHome returns the runner that has an environment or revision that was
@@ -163,6 +118,9 @@ func (c environmentRouter) environmentRunner(ctx context.Context, id, named stri
 	if ws := movedFrom(c.Router.Store.Read(), auth.Caller(ctx).Subject, at); ws != nil && named == "" {
 		return "", problem.Invalid(field, "ship the environment to "+state.HomeOf(ws)+", or name runner "+at+" to start a new, empty workspace there",
 			"the workspace moved to runner %q, and this environment of runner %q did not move with it", state.HomeOf(ws), at)
+	}
+	if named == "" {
+		return at, checkOwnerStayed(c.Router.Store.Read(), auth.Caller(ctx).Subject, field, id, at)
 	}
 	return at, nil
 }

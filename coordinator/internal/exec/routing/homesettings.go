@@ -10,6 +10,7 @@ import (
 	"skerry.internal/internal/api/cleanup"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/internal/api/visit"
+	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -94,6 +95,6 @@ func (c environmentRouter) headOf(ctx context.Context, id string) (string, error
 			return e.GetHead(), nil
 		}
 	}
-	e, err := c.inherited(ctx, to, id)
+	e, err := c.usableAt(ctx, to.Link.Name, ids.Environment, id)
 	return e.GetHead(), err
 }

@@ -112,5 +112,5 @@ func (x runnerExecutor) checkJoinedEnvironment(ctx context.Context, l launch, ws
 		return err
 	}
 	return problem.Invalid("options.environmentId", "omit it, or omit join to wait for the end of the visit",
-		"is a shared environment of runner %q, but the joined execution is visiting runner %q", base, l.joins)
+		"stays on runner %q, but the joined execution is visiting runner %q", base, l.joins)
 }
