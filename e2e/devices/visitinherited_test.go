@@ -183,3 +183,15 @@ func TestAnAdminsChangeOutlastsTheOwnersReturn(t *testing.T) {
 		t.Errorf("its revision: %v", err)
 	}
 }
+
+//skerry:test slow
+func TestAVisitToAFormerHomeRevivesNoEnvironment(t *testing.T) {
+	s := newSite(t, "", chips(0, "")+noIndex, chips(1, "")+noIndex)
+	mover, ann := s.agentOn("ann", "r2"), s.Keeper("ann")
+	env := ann.MakeEnvironment(t)
+	s.MustReassign(s.workspace(mover).Id, "r1", false)
+	mover.On(t, "r1", "true")
+	devtest.Succeed(t, ann.Env.DeleteEnvironment, &skerryv1.DeleteEnvironmentRequest{EnvironmentId: env})
+	s.stay(mover)
+	s.wantEnvironmentRefusal(mover, env, problem.NotFound)
+}

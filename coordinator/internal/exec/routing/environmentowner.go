@@ -31,7 +31,7 @@ type located struct {
 //   - A runner still finds the environments of a visit's copy by id, although they may have been changed or deleted since.
 func (c environmentRouter) locate(ctx context.Context, kind ids.Kind, field, id string) (located, error) {
 	caller := auth.Caller(ctx)
-	if ws := c.Router.Store.Read().WorkspaceWith(id); ws.GetRestore().GetVisit() && mayBorrowFrom(c.Router.Store.Read(), caller, ws.GetAgent()) {
+	if ws := c.Router.Store.Read().WorkspaceWith(id); ws.GetRestore() != nil && mayBorrowFrom(c.Router.Store.Read(), caller, ws.GetAgent()) {
 		if err := c.awaitMove(ctx, ws); err != nil {
 			return located{}, err
 		}
@@ -104,11 +104,14 @@ func (c environmentRouter) usableAt(ctx context.Context, runner string, kind ids
 	return nil, nil
 }
 
-// isLeftInCopy reports whether a runner has an environment only as part of a visit's copy.
-// One in another kind of branch may be the only copy, and stays addressable.
+// isLeftInCopy reports whether a runner has only an outdated copy of an environment. That is so for an inactive one
+// whose id has moved with a workspace, or which only a visit can have left. Any other may be the last copy, and stays addressable.
 func (c environmentRouter) isLeftInCopy(ctx context.Context, runner string, e *skerryv1.Environment) (bool, error) {
-	branches := slices.DeleteFunc(c.Router.Store.Read().BranchesOfAgent(e.GetAgent()), func(b *raftlogv1.Branch) bool { return b.GetRunner() != runner })
-	if len(branches) == 0 || slices.ContainsFunc(branches, func(b *raftlogv1.Branch) bool { return !b.GetCopy() }) {
+	view := c.Router.Store.Read()
+	branches := slices.DeleteFunc(view.BranchesOfAgent(e.GetAgent()), func(b *raftlogv1.Branch) bool { return b.GetRunner() != runner })
+	onlyVisits := !slices.ContainsFunc(branches, func(b *raftlogv1.Branch) bool { return !b.GetCopy() })
+	hasMoved := view.WorkspaceWith(e.GetId()) != nil && !view.PoolRunner(runner)
+	if len(branches) == 0 || !onlyVisits && !hasMoved {
 		return false, nil
 	}
 	at, err := c.Router.Reach(&raftlogv1.Workspace{Agent: e.GetAgent(), Runner: runner})

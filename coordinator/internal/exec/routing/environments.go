@@ -10,6 +10,7 @@ import (
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -91,6 +92,9 @@ func (c environmentRouter) routeCreation(ctx context.Context, req *skerryv1.Crea
 	req.Base = base
 	if base != "" && w.runner == "" {
 		to, err := c.routeForUse(ctx, "base", base)
+		if problem.Of(err).GetReason() == problem.NotFound && req.GetIdempotencyKey() != "" {
+			to, err = c.routeByID(ctx, ids.Environment, "base", base) // a repeat finds its result, although the base is gone
+		}
 		if err != nil {
 			return Target{}, err
 		}

@@ -141,7 +141,8 @@ func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
 		}
 		if end.Head = recordable(view, res.GetWorkspace()); view.Recovers() {
 			moved := slices.DeleteFunc(res.GetEnvironmentIds(), func(id string) bool { return len(id) > input.MaxDigest })
-			if end.GetHandedOver() {
+			// A runner without environments reports none, although they still exist.
+			if end.GetHandedOver() && slices.Contains(l.Inventory().Serves, skerryv1.PermissionEnvironments) {
 				moved = append(moved, deletedEnvironments(ws, moved)...)
 			}
 			end.EnvironmentIds = moved[:min(len(moved), maxEnvironmentIDs)]
