@@ -113,3 +113,24 @@ func TestARunnerWithQueuedCommandsIsRemovedOnlyByForce(t *testing.T) {
 	finish()
 	s.wantRun(ann, training, "r2", "trained\n")
 }
+
+//skerry:test slow
+func TestARunnerWithAVisitsOnlyResultsIsNotRemoved(t *testing.T) {
+	s := newSite(t, "", chips(0, ""), chips(1, ""))
+	ann := s.agentOn("ann", "r1")
+	job := s.stay(ann)
+	s.Crash("r1")
+	s.Cancel(ann.Client, job.Id)
+	ann.Write(t, "res", "result")
+
+	if out, err := s.Operate("runner", "drain", "r2", "--migrate", "--deadline", "1s"); err == nil {
+		t.Errorf("the drain succeeds: %s", out)
+	}
+	if out, err := s.Operate("runner", "remove", "r2"); err == nil || !strings.Contains(out, "ann") {
+		t.Fatalf("the removal: %s, %v", out, err)
+	}
+	s.Nodes["r1"].Start()
+	s.Up("r1")
+	s.awaitHome(ann)
+	ann.Prints(t, nil, "cat res", "result")
+}

@@ -107,7 +107,11 @@ func movedFrom(view state.Reader, agent, runner string) *raftlogv1.Workspace {
 // the runner that the call names; "" for none.
 func (c environmentRouter) environmentRunner(ctx context.Context, id, named string) (string, error) {
 	const field = "options.environmentId"
-	to, err := c.routeForUse(ctx, field, id)
+	found, err := c.locate(ctx, ids.Environment, field, id)
+	if err != nil {
+		return "", err
+	}
+	to, err := c.usedAt(ctx, found, field, id)
 	if err != nil {
 		return "", err
 	}
@@ -120,7 +124,7 @@ func (c environmentRouter) environmentRunner(ctx context.Context, id, named stri
 			"the workspace moved to runner %q, and this environment of runner %q did not move with it", state.HomeOf(ws), at)
 	}
 	if named == "" {
-		return at, checkOwnerStayed(c.Router.Store.Read(), auth.Caller(ctx).Subject, field, id, at)
+		return at, checkNotSeparated(c.Router.Store.Read(), auth.Caller(ctx).Subject, found.owner, field, at)
 	}
 	return at, nil
 }

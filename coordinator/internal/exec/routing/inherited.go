@@ -2,6 +2,7 @@ package routing
 
 import (
 	"context"
+	"slices"
 
 	"connectrpc.com/connect"
 
@@ -9,6 +10,7 @@ import (
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
 // routeForUse finds the runner on which the caller can run something in an environment. Another agent's environment
@@ -18,6 +20,11 @@ func (c environmentRouter) routeForUse(ctx context.Context, field, id string) (T
 	if err != nil {
 		return Target{}, err
 	}
+	return c.usedAt(ctx, found, field, id)
+}
+
+// usedAt is routeForUse for an environment that is located.
+func (c environmentRouter) usedAt(ctx context.Context, found located, field, id string) (Target, error) {
 	caller := auth.Caller(ctx).Subject
 	recorded := c.Router.Store.Read().WorkspaceWith(id)
 	foreign := found.environment == nil && recorded.GetVisitHome() != "" && recorded.GetAgent() != caller
@@ -40,14 +47,17 @@ func (c environmentRouter) routeForUse(ctx context.Context, field, id string) (T
 	return Target{}, e.Retry()
 }
 
-// checkOwnerStayed refuses to start a new workspace unasked for an agent that has one, only because
-// another agent's environment has migrated to a runner.
-func checkOwnerStayed(view state.Reader, agent, field, id, runner string) error {
-	owner, own := view.WorkspaceWith(id), view.WorkspacesOfAgent(agent)
-	migrated := owner != nil && owner.GetAgent() != agent && MadeOn(view, ids.Workspace, owner.GetId()) != runner
-	if !migrated || len(own) == 0 || view.PoolRunner(runner) || view.WorkspaceNamed(agent, runner) != nil {
+// checkNotSeparated refuses to start a new workspace unasked on the runner of another agent's environment,
+// if a migration of either agent may have separated the two. owner is that agent's workspace, or nil.
+func checkNotSeparated(view state.Reader, agent string, owner *raftlogv1.Workspace, field, runner string) error {
+	own := view.WorkspacesOfAgent(agent)
+	if owner == nil || owner.GetAgent() == agent || len(own) == 0 || view.PoolRunner(runner) || view.WorkspaceNamed(agent, runner) != nil {
+		return nil
+	}
+	migrated := func(ws *raftlogv1.Workspace) bool { return MadeOn(view, ids.Workspace, ws.GetId()) != state.HomeOf(ws) }
+	if !migrated(owner) && !slices.ContainsFunc(own, migrated) {
 		return nil
 	}
 	return problem.Invalid(field, "ask an admin to move your workspace there, or name runner "+runner+" to start a new, empty workspace",
-		"the environment has moved to runner %q with its owner's workspace, and yours is on runner %q", runner, state.HomeOf(own[0]))
+		"the environment is on runner %q with its owner's workspace, and yours is on runner %q", runner, state.HomeOf(own[0]))
 }

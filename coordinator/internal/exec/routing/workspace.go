@@ -3,6 +3,7 @@ package routing
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -83,6 +84,11 @@ func HandoverBranch(view state.Reader, ws *raftlogv1.Workspace) *raftlogv1.Branc
 		return nil
 	}
 	return b
+}
+
+// LeavingFrom returns the workspaces whose new runners have yet to get their latest files from a runner.
+func LeavingFrom(view state.Reader, runner string) []*raftlogv1.Workspace {
+	return slices.DeleteFunc(view.Restoring(), func(ws *raftlogv1.Workspace) bool { return HandoverBranch(view, ws).GetRunner() != runner })
 }
 
 // routeBranch finds the runner that keeps a branch. The runner refuses writes.

@@ -333,6 +333,9 @@ func (m *Migrator) recall(ctx context.Context, drained *raftlogv1.Runner, ws *ra
 	if now := m.Mover.Store.Read().Workspace(ws.GetId()); now.GetVisitHome() == "" {
 		return nil
 	}
+	if m.Mover.Links.Open(ws.GetVisitHome()) == nil { // its files can be used where it is, but not on the way there
+		return rpcerr.Unreachable(ws.GetVisitHome())
+	}
 	return m.Visit(ctx, ws, ws.GetVisitHome())
 }
 

@@ -4,13 +4,14 @@ import (
 	"context"
 	"time"
 
+	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/ending"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
 // Draining counts what a permanent runner's drain waits for besides its own executions: the held ones
-// that have not started, and the workspaces that visit it. elsewhere counts the held executions that
+// that have not started, and the workspaces that visit it or are still leaving it. elsewhere counts the held executions that
 // the drain does not wait for. A reason says that the deadline has passed. Draining then cancels the
 // held executions that only this runner could run, and no longer waits for the others.
 func (r *Executions) Draining(ctx context.Context, runner, reason string) (left, elsewhere, cancelled uint32, err error) {
@@ -24,6 +25,9 @@ func (r *Executions) Draining(ctx context.Context, runner, reason string) (left,
 	}
 	for _, ws := range r.store.Read().Visitors() {
 		left += count(ws.GetRunner() == runner && r.links.Get(ws.GetVisitHome()) != nil)
+	}
+	for _, ws := range routing.LeavingFrom(r.store.Read(), runner) {
+		left += count(ws.GetRestore().GetVisit() && r.links.Get(ws.GetRunner()) != nil)
 	}
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()

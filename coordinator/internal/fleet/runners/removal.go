@@ -96,7 +96,7 @@ func countVisitors(view state.Reader, runner string) (visitors int) {
 			visitors++
 		}
 	}
-	return visitors
+	return visitors + len(routing.LeavingFrom(view, runner))
 }
 
 func removalRefused(err error) error {
@@ -110,6 +110,10 @@ func removalRefused(err error) error {
 // checkHoldings returns what a removal loses, and refuses that without force.
 func (s *Service) checkHoldings(ctx context.Context, name string, force bool) (*raftlogv1.Holdings, error) {
 	const most = 10
+	if leaving := routing.LeavingFrom(s.Store.Read(), name); len(leaving) > 0 && !force {
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, "start both runners and wait for the move, or use --force to lose its latest changes",
+			"workspace %s of %s is still moving from runner %q to runner %q", leaving[0].GetId(), leaving[0].GetAgent(), name, leaving[0].GetRunner())
+	}
 	held := s.Holdings.Ask(ctx, name)
 	lines := s.Holdings.Describe(held)
 	switch {
