@@ -28,7 +28,7 @@ func (c environmentRouter) routeByID(ctx context.Context, kind ids.Kind, field, 
 	return found.Target, err
 }
 
-// lastKnownAt is routeByID by the coordinator's records alone.
+// lastKnownAt returns the runner that the coordinator's records give for an id, if the token allows it.
 func (c environmentRouter) lastKnownAt(ctx context.Context, kind ids.Kind, field, text string) (Target, error) {
 	id, err := ids.Parse(kind, text)
 	if err != nil {
