@@ -1,8 +1,11 @@
 package conditions
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -64,10 +67,44 @@ func TestConditionWithARegistry(t *testing.T) {
 	withEachCluster(t, registry.Config(), func(t *testing.T, s site) { s.check(t, image) })
 }
 
-// There are many chips, so that their probes outlast a runner's start.
+// delayingWrapper starts each sandbox that has a fake chip a second late, and leaves a file to show that.
+const delayingWrapper = `#!/bin/bash
+[[ $1 == --args ]] || exec %[1]q "$@"
+mapfile -d '' -u "$2" options
+if [[ ${options[*]} == */dev/fakenpu* ]]; then
+	touch %[2]q/$$
+	sleep 1
+fi
+exec %[1]q "${options[@]}" "${@:3}"
+`
+
+// withSlowProbes returns a runner's setting with which the probes of its chips outlast its start.
+func withSlowProbes(t *testing.T) string {
+	t.Helper()
+	bwrap, err := exec.LookPath("bwrap")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, err := os.MkdirTemp("", "bwrap") //nolint:usetesting // sandbox users cannot enter t.TempDir
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if delayed, _ := filepath.Glob(filepath.Join(dir, "[0-9]*")); len(delayed) == 0 {
+			t.Error("the wrapper has delayed no probe")
+		}
+		_ = os.RemoveAll(dir)
+	})
+	wrapper := devtest.WriteFile(t, filepath.Join(dir, "bwrap"), fmt.Sprintf(delayingWrapper, bwrap, dir))
+	if err := errors.Join(os.Chmod(dir, 0o777), os.Chmod(wrapper, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	return "sandbox: {bwrap: " + wrapper + "}\n"
+}
+
 func TestConditionLeavesListedChipsFree(t *testing.T) {
 	t.Parallel()
-	withEachCluster(t, "npu: {drivers: [fake], fake: 16}\n", func(t *testing.T, s site) {
+	withEachCluster(t, "npu: {drivers: [fake], fake: 16}\n"+withSlowProbes(t), func(t *testing.T, s site) {
 		free := strings.Repeat("f", 16)
 		s.D.AwaitChips(t, free)
 		for range 24 {

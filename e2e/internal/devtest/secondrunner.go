@@ -89,7 +89,8 @@ func (r *secondRunner) tokenFile() string   { return filepath.Join(r.dir, "token
 func (r *secondRunner) emptyConfig() string { return filepath.Join(r.dir, "runnerd.yaml") }
 func (r *secondRunner) dataDir() string     { return filepath.Join(r.dir, "data") }
 
-// start returns when the runner is connected.
+// start returns when the runner is connected and has probed its chips.
+// A test lists these chips during a visit, and does not know that it must wait for them.
 func (r *secondRunner) start(t testing.TB, api directAPI) error {
 	argv := []string{filepath.Join(BinDir, "runnerd"), "--config", cmp.Or(r.home.config, r.emptyConfig())}
 	if r.home.singleID {
@@ -117,7 +118,10 @@ func (r *secondRunner) start(t testing.TB, api directAPI) error {
 		}
 		return err
 	})
-	return cmp.Or(exited, err)
+	if err := cmp.Or(exited, err); err != nil {
+		return err
+	}
+	return api.awaitProbes(t, AwayRunner)
 }
 
 func (r *secondRunner) kill() {

@@ -47,7 +47,7 @@ func checkProbed(listed *skerryv1.ListDevicesResponse, ids []string) error {
 		if !slices.Contains(ids, chip.GetId()) {
 			continue
 		}
-		if chip.GetState() == "reclaiming" && chip.GetFault() == "" {
+		if awaitsProbe(chip) {
 			return fmt.Errorf("chip %s has not been probed", chip.GetId())
 		}
 		scanned = true
@@ -56,6 +56,21 @@ func checkProbed(listed *skerryv1.ListDevicesResponse, ids []string) error {
 		return fmt.Errorf("the runner has found none of the chips %v", ids)
 	}
 	return nil
+}
+
+// awaitProbes waits until each chip of a runner has passed or failed a probe.
+func (a directAPI) awaitProbes(t testing.TB, runner string) error {
+	return waittest.Poll(t, func() error {
+		listed, err := a.chips(t, runner)
+		if slices.ContainsFunc(listed.GetDevices(), awaitsProbe) {
+			return fmt.Errorf("runner %s has not probed all its chips", runner)
+		}
+		return err
+	})
+}
+
+func awaitsProbe(chip *skerryv1.Device) bool {
+	return chip.GetState() == "reclaiming" && chip.GetFault() == ""
 }
 
 // chips lists those of a runner. An empty name means the only runner.
