@@ -53,7 +53,7 @@ func TestAVisitKeepsTheHomesSharedEnvironments(t *testing.T) {
 		t.Errorf("during the visit, the agent sees %q", names)
 	}
 
-	s.wantRefusal(mover, &skerryv1.RunOptions{Join: job.Id, EnvironmentId: "base-r1"}, `of runner "r1", but the joined execution is visiting runner "r2"`)
+	s.wantRefusal(mover, &skerryv1.RunOptions{Join: job.Id, EnvironmentId: "base-r1"}, `options.environmentId: stays on runner "r1", but the joined execution is visiting runner "r2"`)
 
 	// The workspace stays for a few seconds after each job, and the calls end the visit.
 	s.Cancel(mover.Client, job.Id)
