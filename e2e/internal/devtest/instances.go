@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/testkit/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -107,9 +108,14 @@ func (x Machine) AwaitState(state, detail string) {
 	}
 }
 
+// Resume also waits for the instance's chips. The call does not, and they are still being probed just after a stop.
 func (x Machine) Resume() {
 	x.T.Helper()
-	if in := Succeed(x.T, x.API().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: x.ID}).Instance; in.State != skerryv1.InstanceRunning {
+	in := Succeed(x.T, x.API().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: x.ID}).Instance
+	if instancerecord.AwaitsDevices(in) {
+		x.D.Eventually("the instance has started", func() bool { in = x.Get(); return in.State != skerryv1.InstanceStarting })
+	}
+	if in.State != skerryv1.InstanceRunning {
 		x.T.Fatalf("%v", in)
 	}
 }
