@@ -123,7 +123,9 @@ func (f *fleet) add(name string, configure func(*Config)) *node {
 	cfg.Name = name
 	cfg.Raft.HeartbeatTimeout, cfg.Raft.ElectionTimeout = config.Duration(500*time.Millisecond), config.Duration(500*time.Millisecond)
 	cfg.Raft.StallTimeout = config.Duration(400 * time.Millisecond)
-	cfg.Cluster.Stabilization = config.Duration(200 * time.Millisecond)
+	if !waittest.Virtual() { // the leader polls each member four times in this period, which makes a virtual minute costly
+		cfg.Cluster.Stabilization = config.Duration(200 * time.Millisecond)
+	}
 	cfg.Listen, cfg.Cluster.Listen = freeAddress(f.t), freeAddress(f.t)
 	cfg.Advertise = "https://" + cfg.Listen
 	if configure != nil {
