@@ -178,6 +178,7 @@ func (c *Coordinator) wireRunners() {
 		Handover: c.handover, Starts: c.turns, Borrowers: c.locator.Supplier.Loans.Awaited,
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: collectLast(c), CheckQuota: c.guard.Check, Holdings: c.holdings})
 	c.router.Visits = c.pools.Visits
+	migrator.NeedsHome = c.pools.Executions.NeedsHome
 	c.heads.Disconnected = c.scheduler.Disconnected
 	c.heads.Reported = func(l *links.Link) {
 		c.scheduler.Reported(l)

@@ -44,7 +44,7 @@ func (d *Daemon) openCalls(context.Context) error {
 		if c := cfg.Sandbox.Containerd; calls.Backend == "containerd" && c.Rootfs == "image" {
 			calls.Scheduling.DefaultImage = c.Image
 		}
-		calls.SettingsReport = (&settingsReporter{daemon: d}).report
+		calls.SettingsReport = d.reporter.report
 		calls.HostOwner = d.hostOwner
 	}
 	if d.deps.Report != nil {

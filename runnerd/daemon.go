@@ -79,6 +79,7 @@ type Daemon struct {
 	tools       tools.Group
 
 	services *rpc.Services
+	reporter *settingsReporter
 	handler  http.Handler
 }
 

@@ -103,10 +103,12 @@ func (d *Daemon) openExec(ctx context.Context) error {
 		return err
 	}
 	cfg, build := d.cfg, d.cfg.Environments.Limits
+	d.reporter = &settingsReporter{daemon: d}
 	return d.exec.Open(ctx, d.base(), exec.Config{
 		Launch: launch.Config{
 			ExecutionDir: cfg.executionDir,
 			Settings:     func() launch.Settings { return d.settings.Load().launch },
+			Content:      func() map[string]string { return d.reporter.report(time.Second).GetContent() },
 			BuildLimits:  sandbox.Limits{CPUs: build.CPUs, MemoryBytes: int64(build.Memory)},
 			// These two groups open later, but before the first launch.
 			Prefixes: func() *environments.Prefixes { return d.environment.Prefixes },

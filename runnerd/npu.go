@@ -17,6 +17,7 @@ import (
 	"skerry.internal/npu/nvidia"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/internal/device"
+	"skerry.internal/runnerd/internal/device/chipmemory"
 )
 
 // NPU says which accelerators there are for agents, and who comes first.
@@ -169,6 +170,11 @@ func (n NPU) reserveAfter() time.Duration { return cmp.Or(n.ReserveAfter.D(), 10
 func (d *Daemon) openDevices(ctx context.Context) error {
 	probe := devices.Prober(d.host.Sandboxes)
 	drivers := d.cfg.NPU.drivers(driverEnv{dataDir: d.cfg.DataDir, bwrap: d.cfg.Sandbox.Bwrap, probe: probe, leased: d.device.Leased})
+	if len(d.cfg.NPU.Drivers) == 0 { // it lacks its chips on purpose
+		if err := chipmemory.Forget(ctx, d.disk.Journal); err != nil {
+			return err
+		}
+	}
 	if d.cfg.StorageOnly || len(drivers) == 0 {
 		return nil
 	}

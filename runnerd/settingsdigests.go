@@ -46,6 +46,9 @@ func (c Config) contentDigests(host hostFacts) map[string]string {
 	for _, w := range host.workloads {
 		digests[visit.WorkloadPrefix+w.ID] = c.workloadDigest(*w)
 	}
+	if host.hasInvalidManifest {
+		digests[visit.InvalidManifestKey] = digestOf(true)
+	}
 	c.addOwnParts(digests, host)
 	c.addOwnProxy(digests, host)
 	c.addPackageSources(digests, host)

@@ -27,6 +27,8 @@ type hostFacts struct {
 	accounts        launch.Accounts
 	// workloads are those that are available.
 	workloads []*manifest.Workload
+	// hasInvalidManifest is set if another one was left out.
+	hasInvalidManifest bool
 	// addresses are the host's own.
 	addresses []netip.Addr
 	// imageDigest returns the digest of one of containerd's images, or "" if that is unknown. It may be nil.
@@ -70,7 +72,9 @@ func (d *Daemon) hostFacts() hostFacts {
 	facts := hostFacts{backend: d.exec.Launcher.Backend(), networkFallback: d.host.NetworkFallback(), accounts: d.host.Accounts, memory: total.Memory}
 	facts.inherited = inheritedState(facts.backend, ownLimit)
 	if d.device.Workloads != nil {
-		facts.workloads = d.device.Workloads.Catalogue().Workloads()
+		catalogue := d.device.Workloads.Catalogue()
+		facts.workloads = catalogue.Workloads()
+		facts.hasInvalidManifest = len(catalogue.Problems()) > 0
 	}
 	facts.addresses = hostAddresses()
 	facts.imageDigest = d.host.Sandboxes.ImageDigest

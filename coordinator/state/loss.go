@@ -29,6 +29,15 @@ func (r Reader) Recovers() bool { return r.ActiveVersion() >= recoveryVersion }
 
 // DescribeLoss says why a workspace is lost and how to get it back.
 func DescribeLoss(w *raftlogv1.Workspace) (cause, remedy string) {
+	return describeLoss(w, lostInMove(w))
+}
+
+// lostInMove reports whether a workspace never arrived on its runner, because the source of its restore was gone.
+func lostInMove(w *raftlogv1.Workspace) bool {
+	return w.GetLoss() != nil && w.GetLoss().GetFound() == nil && w.GetHead().GetState() == skerryv1.WorkspaceRestoring
+}
+
+func describeLoss(w *raftlogv1.Workspace, inMove bool) (cause, remedy string) {
 	reassign := "skerry workspace reassign " + w.GetId()
 	switch from := source(w); {
 	case current(w, from):
@@ -42,6 +51,9 @@ func DescribeLoss(w *raftlogv1.Workspace) (cause, remedy string) {
 	}
 	if w.GetLoss() == nil {
 		return fmt.Sprintf("runner %q of workspace %s was removed", w.GetRunner(), w.GetId()), remedy
+	}
+	if inMove {
+		return fmt.Sprintf("workspace %s did not arrive on runner %q: the runner with its files was removed, or no longer has them", w.GetId(), w.GetRunner()), remedy
 	}
 	return fmt.Sprintf("runner %q no longer has the latest state of workspace %s (snapshot %d): a data_dir was wiped, replaced or restored from a backup",
 		w.GetRunner(), w.GetId(), w.GetHead().GetSeq()), "restart the runner with the data_dir that it last used, or " + remedy
@@ -129,7 +141,7 @@ func (r Reader) lostOnVisit(w *raftlogv1.Workspace) bool {
 }
 
 func (p processor) notifyLoss(cmd *raftlogv1.Command, w *raftlogv1.Workspace) {
-	cause, remedy := DescribeLoss(w)
+	cause, remedy := describeLoss(w, lostInMove(w) && p.ActiveVersion() >= visitLossVersion)
 	p.deliver(w.GetAgent(), &raftlogv1.InboxEntry{Time: cmd.GetTime(), Kind: EntryWorkspaceLost, Id: w.GetId(), Text: cause + "; " + remedy})
 }
 

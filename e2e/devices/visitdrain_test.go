@@ -129,3 +129,19 @@ func TestADrainedHomeRefusesCommandsWithRemediesThatWork(t *testing.T) {
 	s.wantRun(bob, training, "r2", "trained\n")
 	s.wantRun(bob, next, "r2", "bob\n")
 }
+
+//skerry:test slow
+func TestADrainedRunnerRefusesJoinsOfItsVisitors(t *testing.T) {
+	s := newSite(t, "", chips(0, ""), chips(1, ""))
+	ann := s.agentOn("ann", "r1")
+	job := s.stay(ann)
+	devtest.Succeed(t, s.CA.Runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "r2"})
+	for _, key := range []string{"", "once"} {
+		request := &skerryv1.RunShellRequest{Command: "true", Options: &skerryv1.RunOptions{Join: job.Id, IdempotencyKey: key}}
+		devtest.Refuse(t, ann.Executions.RunShell, request, problem.RunnerDraining, "r2")
+	}
+
+	// A migration refuses no command.
+	devtest.Succeed(t, s.CA.Runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "r2", Migrate: true})
+	s.wantRun(ann, ann.Start(t, "cat mine", &skerryv1.RunOptions{Join: job.Id}), "r2", "ann\n")
+}

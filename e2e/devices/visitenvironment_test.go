@@ -67,3 +67,32 @@ func TestAVisitKeepsTheHomesSharedEnvironments(t *testing.T) {
 		t.Errorf("shipped to the visited runner: %v", shipped.Environment)
 	}
 }
+
+//skerry:test slow
+func TestABaseOfTheVisitedRunnerIsNotPartOfTheVisitor(t *testing.T) {
+	s := newSite(t, "", chips(0, "")+noIndex, chips(1, "")+noIndex)
+	admin := &devtest.Keeper{Client: s.CA, T: t, Env: rpc.NewEnvironmentServiceClient(s.Connection(s.Ready.Token))}
+	base := devtest.Succeed(t, admin.Env.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Runner: "r2", Name: "base", Language: "python", Shared: true})
+	admin.Ended(base.Revision)
+	id := base.Environment.Id
+
+	// Each call comes while the workspace is on r2, and must do what it would do after the return.
+	ann := s.agentOn("ann", "r1")
+	s.wantRun(ann, ann.Start(t, "true", onChips(1)), "r2", "")
+	devtest.Refuse(t, ann.Executions.RunShell, &skerryv1.RunShellRequest{Command: "true", Options: &skerryv1.RunOptions{Runner: "r1", EnvironmentId: id}},
+		problem.InvalidArgument, `the environment is on runner "r2"`)
+	s.wantRun(ann, ann.Start(t, "ls", &skerryv1.RunOptions{EnvironmentId: id}), "r2", "")
+
+	bob, keeper := s.agentOn("bob", "r1"), s.Keeper("bob")
+	job := s.stay(bob)
+	devtest.Refuse(t, keeper.Env.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Name: "copy", Base: id, Runner: "r1"}, problem.NotFound, "no such environment")
+	shipped := devtest.Succeed(t, keeper.Env.ShipEnvironment, &skerryv1.ShipEnvironmentRequest{EnvironmentId: id, Runner: "r1", Name: "shipped"})
+	keeper.Ended(shipped.Revision)
+	s.endVisit(bob, job)
+	s.wantRun(bob, bob.Start(t, "cat mine", &skerryv1.RunOptions{EnvironmentId: "shipped"}), "r1", "bob\n")
+
+	s.wantRun(bob, bob.Start(t, "true", onChips(1)), "r2", "")
+	if copied := devtest.Succeed(t, keeper.Env.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Name: "copy", Base: id}); copied.Environment.Runner != "r2" {
+		t.Errorf("the copy: %v", copied.Environment)
+	}
+}

@@ -159,10 +159,14 @@ func TestAVisitRevivesNoEnvironmentOnAFormerHome(t *testing.T) {
 	later := devtest.Succeed(t, ann.Env.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Name: "inherited.later", Language: "python"})
 	ann.Ended(later.Revision)
 	s.wantEnvironmentRefusal(kid, later.Environment.Id, problem.InvalidArgument)
+	revision := devtest.Succeed(t, ann.Env.ListRevisions, &skerryv1.ListRevisionsRequest{EnvironmentId: env}).Environment.Head
 	devtest.Succeed(t, ann.Env.DeleteEnvironment, &skerryv1.DeleteEnvironmentRequest{EnvironmentId: env})
 	s.endVisit(mover, s.stay(mover))
 	s.wantEnvironmentRefusal(mover, env, problem.NotFound)
 	s.wantEnvironmentRefusal(kid, env, problem.NotFound)
+	devtest.Refuse(t, ann.Env.PinRevision, &skerryv1.PinRevisionRequest{RevisionId: revision, Pinned: true}, problem.NotFound, "no such revision")
+	keyed := &skerryv1.CreateEnvironmentRequest{Name: "copy", Base: env, IdempotencyKey: "once"}
+	devtest.Refuse(t, ann.Env.CreateEnvironment, keyed, problem.NotFound, "no such environment")
 }
 
 //skerry:test slow

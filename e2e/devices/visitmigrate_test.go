@@ -63,3 +63,88 @@ func TestADrainOfTheHomeLetsAVisitContinue(t *testing.T) {
 		})
 	}
 }
+
+// migrate begins a drain of r1 that has time, and returns a function that waits for its end.
+func (s site) migrate() (await func()) {
+	s.t.Helper()
+	devtest.Succeed(s.t, s.CA.Runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "r1", Migrate: true})
+	return func() {
+		s.t.Helper()
+		s.Eventually("the runner is drained", func() bool { return s.RunnerNamed("r1").GetSchedule() == skerryv1.RunnerDrained })
+	}
+}
+
+func (s site) awaitObstacle(text string) {
+	s.t.Helper()
+	s.Eventually("the drain waits for "+text, func() bool { return strings.Contains(s.RunnerNamed("r1").GetDrain().GetMigration().String(), text) })
+}
+
+//skerry:test slow
+func TestAMigrationWaitsForTheCommandsThatNeedTheHome(t *testing.T) {
+	const needsHome = "queued commands that only runner r1 can run"
+	begin := func(t *testing.T, atHome int) (site, *devtest.Mover, func(npu uint32) *skerryv1.Execution) {
+		s := newSite(t, "", chips(atHome, ""), chips(1, ""))
+		ann := s.agentOn("ann", "r1")
+		ann.Prints(t, &skerryv1.RunOptions{PersistentHome: new(true)}, "echo 100 > ~/step", "")
+		return s, ann, func(npu uint32) *skerryv1.Execution {
+			return ann.Start(t, "cat ~/step || echo 0", &skerryv1.RunOptions{Npu: npu, PersistentHome: new(true), Background: true})
+		}
+	}
+	t.Run("behind a visit", func(t *testing.T) {
+		s, ann, resume := begin(t, 0)
+		_, finish := s.train(ann)
+		e := resume(0)
+		await := s.migrate()
+		s.awaitObstacle(needsHome)
+		s.Crash("r1")
+		s.Eventually("the home is down", func() bool { return s.RunnerNamed("r1").GetState() != skerryv1.RunnerUp })
+		s.Nodes["r1"].Start()
+		s.Up("r1")
+		finish()
+		s.wantRun(ann, e, "r1", "100\n")
+		await()
+		s.wantRun(ann, ann.Start(t, "cat mine", nil), "r2", "ann\n")
+	})
+	t.Run("behind a command that has yet to visit", func(t *testing.T) {
+		s, ann, resume := begin(t, 0)
+		release := s.hold("r2", 1)
+		first := ann.Start(t, "cat mine", onChips(1))
+		e := resume(0)
+		await := s.migrate()
+		s.awaitObstacle(needsHome)
+		release()
+		s.wantRun(ann, first, "r2", "ann\n")
+		s.wantRun(ann, e, "r1", "100\n")
+		await()
+	})
+	t.Run("for the home's chips", func(t *testing.T) {
+		s, ann, resume := begin(t, 1)
+		release := s.hold("r1", 1)
+		e := resume(1)
+		await := s.migrate()
+		s.awaitObstacle(needsHome)
+		release()
+		s.wantRun(ann, e, "r1", "100\n")
+		await()
+	})
+	t.Run("past the deadline", func(t *testing.T) {
+		s, ann, resume := begin(t, 0)
+		_, finish := s.train(ann)
+		e := resume(0)
+		s.drainNow(&skerryv1.DrainRunnerRequest{Runner: "r1", Migrate: true})
+		finish()
+		if e = ann.Wait(t, e.Id); e.State == skerryv1.StateCompleted || e.GetStdout().GetText() != "" {
+			t.Errorf("it has run: %v", e)
+		}
+	})
+	t.Run("moved by hand from a draining home", func(t *testing.T) {
+		s, ann, resume := begin(t, 1)
+		s.hold("r1", 1)
+		e := resume(1)
+		devtest.Succeed(t, s.CA.Runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "r1"})
+		s.MustReassign(s.workspace(ann).Id, "r2", false)
+		if e = ann.Wait(t, e.Id); e.State == skerryv1.StateCompleted || !strings.Contains(e.String(), "it cannot follow: its persistent home is there") {
+			t.Errorf("want a refusal, got %v", e)
+		}
+	})
+}

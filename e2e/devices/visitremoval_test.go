@@ -1,8 +1,10 @@
 package devices
 
 import (
+	"errors"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -121,7 +123,8 @@ func TestARunnerWithAVisitsOnlyResultsIsNotRemoved(t *testing.T) {
 	job := s.stay(ann)
 	s.Crash("r1")
 	s.Cancel(ann.Client, job.Id)
-	ann.Write(t, "res", "result")
+	// A coordinator that has restarted refuses an ordered write, because the home may hold earlier commands.
+	devtest.Succeed(t, ann.Files.WriteFile, &skerryv1.WriteFileRequest{Path: "res", Content: &skerryv1.WriteFileRequest_Text{Text: "result"}, Concurrent: new(true)})
 
 	if out, err := s.Operate("runner", "drain", "r2", "--migrate", "--deadline", "1s"); err == nil {
 		t.Errorf("the drain succeeds: %s", out)
@@ -133,4 +136,31 @@ func TestARunnerWithAVisitsOnlyResultsIsNotRemoved(t *testing.T) {
 	s.Up("r1")
 	s.awaitHome(ann)
 	ann.Prints(t, nil, "cat res", "result")
+}
+
+//skerry:test slow
+func TestTheSourceOfAnUnfinishedMoveIsNotRemoved(t *testing.T) {
+	s := newSite(t, "", chips(0, ""), chips(0, ""))
+	ann := s.agentOn("ann", "r1")
+	id := s.workspace(ann).Id
+	// With a current replica, the move begins without a call to r2.
+	devtest.Succeed(t, ann.Workspaces.SetReplication, &skerryv1.SetReplicationRequest{Workspace: id, Policy: skerryv1.ReplicateOnCommit})
+	s.Replicated(ann, id)
+	target := s.Nodes["r2"].Cmd.Process // a condition may have restarted it before any earlier call
+	if err := target.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = target.Signal(syscall.SIGCONT) }()
+	moved := make(chan error, 1)
+	go func() {
+		_, err := s.Reassign(id, "r2", false)
+		moved <- err
+	}()
+	s.Eventually("the move has begun", func() bool { return s.workspace(ann).Runner == "r2" })
+	devtest.Refuse(t, s.CA.Runners.RemoveRunner, &skerryv1.RemoveRunnerRequest{Runner: "r1"}, problem.RunnerInUse, `still moving from runner "r1" to runner "r2"`)
+
+	if err := errors.Join(target.Signal(syscall.SIGCONT), <-moved); err != nil {
+		t.Fatal(err)
+	}
+	s.wantRun(ann, ann.On(t, "r2", "cat mine"), "r2", "ann\n")
 }

@@ -1,6 +1,8 @@
 package devices
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -87,13 +89,18 @@ func TestAVolumeThatTheHomeLacksMustBeUnambiguous(t *testing.T) {
 
 func TestAMigrationGivesAWaitingCommandNoOtherVolume(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "", ownLab(t, 1, ""), ownLab(t, 1, ""))
+	s := newSite(t, "", ownLab(t, 1, ""), ownLab(t, 1, ""), chips(0, ""))
 	ann := s.labAgent("ann")
 	s.wantRun(ann, ann.Start(t, "echo 100 >/data/lab/step", withLab("r1")), "r1", "")
 	s.hold("r1", 1)
 	e := ann.Start(t, "ls /data/lab", withLab(""))
 	s.awaitReason(ann, e.Id, "volumes.lab.shared_id")
-	s.CommandAs(s.Ready.Token, "runner", "drain", "r1", "--migrate", "--background")
+	s.Crash("r3") // it might return with the volume, but the migration must not rely on that
+	s.migrate()
+	s.awaitObstacle("queued commands that only runner r1 can run")
+	s.Nodes["r3"].Start()
+	s.Up("r3")
+	s.MustReassign(s.workspace(ann).Id, "r2", false)
 	if e = s.awaitState(ann, e.Id, skerryv1.StateFailed); !strings.Contains(e.GetVerdict().GetDetail(), "its volume lab may not be that of r1") {
 		t.Errorf("it ended with %v", e.GetVerdict())
 	}
@@ -108,4 +115,34 @@ func TestAnAgentOfAHomeWithoutChipsGetsNoOtherUID(t *testing.T) {
 	s.wantRun(ann, ann.Start(t, appendOwn("ann", "old"), withLab("r1")), "r1", "1\ndenied\n")
 	s.wantRun(ann, ann.Start(t, appendOwn("ann", "old"), withLab("")), "r2", "2\ndenied\n")
 	s.wantRefusal(old, withLab(""), "another UID")
+}
+
+//skerry:test slow
+func TestAVisitorThatWaitsGetsNoOtherVolumeAfterAReload(t *testing.T) {
+	t.Parallel()
+	_, shared := volumeAt(t, "shared_id: 'nfs1:/lab'")
+	_, own := volumeAt(t, "")
+	config := chips(1, "") + "resources: {cpus: 1}\nvolumes: {lab: " + shared + "}\n"
+	s := newSite(t, "", config, config)
+	ann, bob := s.labAgent("ann"), s.agentOn("bob", "r2")
+	ann.On(t, "r1", "true")
+	s.hold("r1", 1)
+	busy := bob.Start(t, "sleep 600", &skerryv1.RunOptions{Cpus: 1, Background: true})
+	s.awaitState(bob, busy.Id, skerryv1.StateRunning)
+	options := withLab("")
+	options.Cpus = 1
+	e := ann.Start(t, "ls /data/lab", options)
+	s.Eventually("it waits on r2", func() bool { return ann.Get(t, e.Id).Runner == "r2" })
+
+	file := filepath.Join(s.Dir, "r2.yaml")
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	devtest.WriteFile(t, file, strings.Replace(string(text), shared, own, 1))
+	s.CommandAs(s.Ready.Token, "daemon", "reload", "r2")
+	s.Cancel(bob.Client, busy.Id)
+	if e = ann.Wait(t, e.Id); !strings.Contains(e.GetVerdict().GetDetail(), "its volume lab may not be that of r1") {
+		t.Errorf("it ended with %v", e)
+	}
 }

@@ -38,7 +38,7 @@ func (k *Keeper) keepDirectory(ctx context.Context, pin, path string, entry cas.
 	if err != nil {
 		return nil, err
 	}
-	dir.Name = entryName
+	dir.Name = artifactdir.ContentName
 	tree, err := k.store.PutDirectory(ctx, &cas.Directory{Root: true, Entries: []cas.Entry{dir, listing}})
 	if err != nil {
 		return nil, err

@@ -14,15 +14,13 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/files/artifactdir"
 	"skerry.internal/runnerd/workspace"
 )
 
 const (
 	// pinPrefix stands before the id of a version.
 	pinPrefix = "artifact:"
-	// entryName is the file's name in the tree that is pinned: that of the first
-	// mapping of a transfer, so that a version is copied as transfers are.
-	entryName = "0"
 	// maxListed bounds one page of List, and the files of one Keep.
 	maxListed = 10_000
 	maxKept   = 50
@@ -101,7 +99,8 @@ func (k *Keeper) keep(ctx context.Context, v *workspace.View, f *skerryv1.Artifa
 	if out.MediaType, out.Preview, err = k.kind(ctx, resolved, entry); err != nil {
 		return nil, err
 	}
-	entry.Name, entry.LinkGroup = entryName, 0
+	entry.Name = artifactdir.ContentName
+	entry.LinkGroup = 0
 	tree, err := k.store.PutDirectory(ctx, &cas.Directory{Root: true, Entries: []cas.Entry{entry}})
 	if err != nil {
 		return nil, fmt.Errorf("make tree of artifact: %w", err)
@@ -197,5 +196,5 @@ func (k *Keeper) entry(ctx context.Context, version string) (cas.Entry, error) {
 
 // Entry gives the file of a version's tree, which somebody keeps in the store.
 func (k *Keeper) Entry(ctx context.Context, tree cas.Digest) (cas.Entry, error) {
-	return k.store.Lookup(ctx, tree, entryName)
+	return k.store.Lookup(ctx, tree, artifactdir.ContentName)
 }

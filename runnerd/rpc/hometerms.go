@@ -88,6 +88,7 @@ func (s *submitter) applyHomeTerms(ctx context.Context, sub submission) error {
 	if l.Job != nil {
 		command.Workload = l.Devices.Workload
 	}
+	l.Visit = &live.Visit{Terms: visit.Encode(terms), Command: command}
 	obstacle := command.Obstacle(terms, s.settingsReport(0))
 	if obstacle == "" && len(command.Volumes) > 0 && s.settingsReport(reportLife).GetCommand().GetOwner() == nil {
 		owner, err := s.hostOwner(ctx, sub.workspace.Agent, command.Project)

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"runtime"
 	"slices"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"skerry.internal/npu"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
+	"skerry.internal/runnerd/internal/device/chipmemory"
 )
 
 // maxWaitingClaims limits the requests of the runner's own queue that it reports.
@@ -25,6 +27,7 @@ type scheduling struct {
 	workloads *devices.Workloads
 	current   func() settings
 	settings  func(maxAge time.Duration) *skerryv1.SettingsReport
+	known     *chipmemory.Memory
 }
 
 func (s scheduling) report() *skerryv1.SchedulingReport {
@@ -35,9 +38,15 @@ func (s scheduling) report() *skerryv1.SchedulingReport {
 	out.Architecture, out.DefaultTimeout = runtime.GOARCH, durationpb.New(now.DefaultTimeout)
 	out.DefaultNetwork, out.Networks, out.PublicNetworks = now.Networks.Default, now.Networks.All, now.Networks.Public
 	out.Settings = s.settings(reportLife)
-	if s.devices == nil {
-		return out
+	if s.devices != nil {
+		s.addDevices(out, now.MaxTimeout)
 	}
+	out.MissingChips = s.known.Missing(context.Background(), time.Now(), out.GetChips())
+	return out
+}
+
+// addDevices adds the chips with their claims, and the workloads.
+func (s scheduling) addDevices(out *skerryv1.SchedulingReport, maxTimeout time.Duration) {
 	out.Scanning = s.devices.Scanning() // first, because the scan can end at any time
 	for _, d := range s.devices.Devices() {
 		addChip(out, d)
@@ -50,11 +59,10 @@ func (s scheduling) report() *skerryv1.SchedulingReport {
 		for _, w := range s.workloads.Catalogue().Workloads() {
 			if w.Unavailable == "" {
 				out.Workloads = append(out.Workloads, &skerryv1.WorkloadSize{Id: w.ID, Devices: uint32(w.Chips.Default), Nodes: uint32(w.Nodes.Min),
-					TimeoutS: uint32(min(w.TimeLimit, now.MaxTimeout) / time.Second), OptionalInputs: optionalInputs(w)})
+					TimeoutS: uint32(min(w.TimeLimit, maxTimeout) / time.Second), OptionalInputs: optionalInputs(w)})
 			}
 		}
 	}
-	return out
 }
 
 // addChip counts a chip in its group, and adds its lease once.

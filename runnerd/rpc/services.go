@@ -27,6 +27,7 @@ import (
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/cluster/allocation"
+	"skerry.internal/runnerd/internal/device/chipmemory"
 	"skerry.internal/runnerd/internal/disk/damage"
 	"skerry.internal/runnerd/internal/disk/diskuse"
 	"skerry.internal/runnerd/internal/exec/rankcopy"
@@ -258,7 +259,7 @@ func (s *Services) control() control {
 		engine: s.engine, journal: c.Journal, workspaces: s.workspaces, status: s.status, log: s.log,
 		runner: &skerryv1.Runner{Name: c.Name, State: skerryv1.RunnerUp, Tier: c.Tier, Labels: c.Labels, StorageOnly: c.StorageOnly, Version: c.Version, Slots: uint32(c.Slots)},
 		inventory: inventory{dataDisk{s.store, c.Data}, s.engine, c.Environments, c.Devices, c.Workers, c.ToolServices, c.Damage, c.LaunchProblem, c.OwnDrain, s.current, &s.polled, s.submitter(),
-			scheduling{c.Scheduling, c.Devices, c.Workloads, s.current, s.settingsReport}}}
+			scheduling{c.Scheduling, c.Devices, c.Workloads, s.current, s.settingsReport, &chipmemory.Memory{Journal: c.Journal}}}}
 }
 
 func (s *Services) status(w *workspace.Workspace) *skerryv1.Workspace {

@@ -87,6 +87,9 @@ func skillText(f skillpack.File) (string, error) {
 func (s *skills) PrepareSkills(ctx context.Context, req *connect.Request[skerryv1.PrepareSkillsRequest]) (*connect.Response[skerryv1.PrepareSkillsResponse], error) {
 	ready := &skerryv1.PrepareSkillsResponse{Set: skillsets.Name(req.Msg.Project, req.Msg.Trees)}
 	if _, ok := s.skillSets.Use(ready.Set); ok {
+		if req.Msg.GetLend() {
+			return answer(ready, s.lend(decodelimit.WithCaller(ctx, req.Msg.Project), ready))
+		}
 		return connect.NewResponse(ready), nil
 	}
 	if len(req.Msg.Sources) != len(req.Msg.Trees) {

@@ -40,7 +40,11 @@ func (w *Workspace) UnchangedSince(ctx context.Context, path string) time.Time {
 		return time.Time{}
 	}
 	defer times.close()
-	return times.of(ctx, path)
+	committed, err := times.store.Lookup(ctx, times.head, path)
+	if err != nil {
+		return time.Time{}
+	}
+	return times.of(path, committed)
 }
 
 // changeTimes reads the change times of a workspace's files.
@@ -51,6 +55,8 @@ type changeTimes struct {
 	// brought has the times from the previous runner, by path. arrived is the end of the restore.
 	brought map[string]time.Time
 	arrived time.Time
+	// listings has the entries of the head's directories that have been read, by path and name.
+	listings map[string]map[string]cas.Entry
 }
 
 func (w *Workspace) openChangeTimes() (*changeTimes, error) {
@@ -58,7 +64,7 @@ func (w *Workspace) openChangeTimes() (*changeTimes, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &changeTimes{store: w.manager.store, head: w.Head().Tree, root: root, brought: map[string]time.Time{}}
+	c := &changeTimes{store: w.manager.store, head: w.Head().Tree, root: root, brought: map[string]time.Time{}, listings: map[string]map[string]cas.Entry{}}
 	info, statErr := os.Stat(w.changeTimesFile())
 	data, _ := os.ReadFile(w.changeTimesFile())
 	set, err := extras.Decode(data)
@@ -74,11 +80,39 @@ func (w *Workspace) openChangeTimes() (*changeTimes, error) {
 
 func (c *changeTimes) close() { _ = c.root.Close() }
 
-func (c *changeTimes) of(ctx context.Context, path string) time.Time {
-	committed, err := c.store.Lookup(ctx, c.head, path)
-	if err != nil {
-		return time.Time{}
+// entry is Store.Lookup for many clean paths, because it reads each directory only once.
+func (c *changeTimes) entry(ctx context.Context, path string) (_ cas.Entry, found bool) {
+	if path == "." {
+		return cas.Entry{Type: cas.TypeDir, Digest: c.head}, true
 	}
+	dir := filepath.Dir(path)
+	listing, isRead := c.listings[dir]
+	if !isRead {
+		listing = c.list(ctx, dir)
+		c.listings[dir] = listing
+	}
+	entry, found := listing[filepath.Base(path)]
+	return entry, found
+}
+
+// list returns nil if the head has no readable directory at a path.
+func (c *changeTimes) list(ctx context.Context, path string) map[string]cas.Entry {
+	entry, found := c.entry(ctx, path)
+	if !found || entry.Type != cas.TypeDir {
+		return nil
+	}
+	dir, err := c.store.ReadDir(ctx, entry.Digest)
+	if err != nil {
+		return nil
+	}
+	listing := make(map[string]cas.Entry, len(dir.Entries))
+	for _, e := range dir.Entries {
+		listing[e.Name] = e
+	}
+	return listing
+}
+
+func (c *changeTimes) of(path string, committed cas.Entry) time.Time {
 	info, err := c.root.Lstat(path)
 	if err != nil || info.Size() != committed.Size || !info.ModTime().Equal(committed.MTime) {
 		return time.Time{}
@@ -106,7 +140,11 @@ func (w *Workspace) changeTimesToCarry(ctx context.Context) (carried []extras.Ch
 	}
 	defer times.close()
 	for _, path := range w.history.writtenBesideOthers(ctx) {
-		if since := times.of(ctx, path); !since.IsZero() {
+		committed, found := times.entry(ctx, path)
+		if !found {
+			continue
+		}
+		if since := times.of(path, committed); !since.IsZero() {
 			carried = append(carried, extras.ChangeTime{Path: []byte(path), UnixNano: since.UnixNano()})
 		}
 	}

@@ -95,9 +95,12 @@ func (p *Process) relaunch() error {
 	return p.Cmd.Start()
 }
 
-func (p *Process) Kill() {
+func (p *Process) Kill() { p.End(syscall.SIGKILL) }
+
+// End sends a signal, and waits until the daemon has exited.
+func (p *Process) End(signal syscall.Signal) {
 	defer p.gated.holdGate()()
-	_ = p.Cmd.Process.Kill()
+	_ = p.Cmd.Process.Signal(signal)
 	_ = p.Cmd.Wait()
 	p.gated.ended(p)
 }

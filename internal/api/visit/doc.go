@@ -12,5 +12,5 @@
 //   - Commands cannot observe it.
 //
 // The leader calls Obstacle with the runners' reports to choose a runner. That runner calls it again
-// with its configuration when it accepts the command, because a report can be outdated.
+// with its configuration when it accepts the command, because a report can be outdated. At the start, it compares the content once more.
 package visit

@@ -23,24 +23,29 @@ const (
 // OwnersKey stands for the host users that a runner gives to agents without a project's user.
 const OwnersKey = "agent_uids"
 
+// InvalidManifestKey is in the report of a runner that has left out a workload's manifest. No workload has this id, so no command observes it.
+const InvalidManifestKey = WorkloadPrefix + "(invalid)"
+
 // SecretPathsKey decides which files of a workspace the API serves. A report has it only if it is true.
 const SecretPathsKey = "allow_secret_paths"
 
 // Command is what a command asks for. It gets the home's settings for each zero amount.
 type Command struct {
-	Project string
+	Project string `json:"project,omitempty"`
 	// Network is the policy that it names. A job has none besides its workload's.
-	Network  string
-	Workload string
-	Volumes  []string
-	Chips    bool
-	Image    bool
+	Network  string   `json:"network,omitempty"`
+	Workload string   `json:"workload,omitempty"`
+	Volumes  []string `json:"volumes,omitempty"`
+	Chips    bool     `json:"chips,omitempty"`
+	Image    bool     `json:"image,omitempty"`
 	// Gang is set if it uses several nodes.
-	Gang bool
+	Gang bool `json:"gang,omitempty"`
 
-	Timeout, Grace time.Duration
-	CPUs           float64
-	Memory, Shm    int64
+	Timeout time.Duration `json:"timeout,omitempty"`
+	Grace   time.Duration `json:"grace,omitempty"`
+	CPUs    float64       `json:"cpus,omitempty"`
+	Memory  int64         `json:"memory,omitempty"`
+	Shm     int64         `json:"shm,omitempty"`
 }
 
 // Terms returns what a runner needs to treat the command as its home would. content is from the home's report.
@@ -60,8 +65,12 @@ func (c Command) Obstacle(home *skerryv1.HomeTerms, there *skerryv1.SettingsRepo
 	if there == nil {
 		return "it is too old to apply the settings of " + home.GetRunner() + "; upgrade it"
 	}
-	content := there.GetContent()
-	return cmp.Or(c.unequalKeys(home, content), c.otherHost(home, content), c.otherImage(home, content), c.localOwner(home), c.passedMaximum(home.GetSettings(), there.GetMaximums()))
+	return cmp.Or(c.OtherContent(home, there.GetContent()), c.localOwner(home), c.passedMaximum(home.GetSettings(), there.GetMaximums()))
+}
+
+// OtherContent is the part of Obstacle about the keys that must be equal. content is from the other runner's report.
+func (c Command) OtherContent(home *skerryv1.HomeTerms, content map[string]string) string {
+	return cmp.Or(c.unequalKeys(home, content), c.otherHost(home, content), c.otherImage(home, content))
 }
 
 func (c Command) policy(settings *skerryv1.CommandSettings) string {

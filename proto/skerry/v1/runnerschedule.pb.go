@@ -45,7 +45,9 @@ type SchedulingReport struct {
 	// The first scan of devices has not ended, so chips may be incomplete.
 	Scanning bool `protobuf:"varint,13,opt,name=scanning,proto3" json:"scanning,omitempty"`
 	// Older runners omit it.
-	Settings      *SettingsReport `protobuf:"bytes,14,opt,name=settings,proto3" json:"settings,omitempty"`
+	Settings *SettingsReport `protobuf:"bytes,14,opt,name=settings,proto3" json:"settings,omitempty"`
+	// Chips that the runner has had in the last week, and has not found since its start. Only their counts are set.
+	MissingChips  []*ChipGroup `protobuf:"bytes,15,rep,name=missing_chips,json=missingChips,proto3" json:"missing_chips,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -174,6 +176,13 @@ func (x *SchedulingReport) GetScanning() bool {
 func (x *SchedulingReport) GetSettings() *SettingsReport {
 	if x != nil {
 		return x.Settings
+	}
+	return nil
+}
+
+func (x *SchedulingReport) GetMissingChips() []*ChipGroup {
+	if x != nil {
+		return x.MissingChips
 	}
 	return nil
 }
@@ -417,7 +426,7 @@ var File_skerry_v1_runnerschedule_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerschedule_proto_rawDesc = "" +
 	"\n" +
-	"\x1eskerry/v1/runnerschedule.proto\x12\tskerry.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eskerry/v1/runnersettings.proto\"\xce\x05\n" +
+	"\x1eskerry/v1/runnerschedule.proto\x12\tskerry.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eskerry/v1/runnersettings.proto\"\x89\x06\n" +
 	"\x10SchedulingReport\x12*\n" +
 	"\x05chips\x18\x01 \x03(\v2\x14.skerry.v1.ChipGroupR\x05chips\x12,\n" +
 	"\x06claims\x18\x02 \x03(\v2\x14.skerry.v1.ChipClaimR\x06claims\x125\n" +
@@ -433,7 +442,8 @@ const file_skerry_v1_runnerschedule_proto_rawDesc = "" +
 	"\bnetworks\x18\v \x03(\tR\bnetworks\x12'\n" +
 	"\x0fpublic_networks\x18\f \x03(\tR\x0epublicNetworks\x12\x1a\n" +
 	"\bscanning\x18\r \x01(\bR\bscanning\x125\n" +
-	"\bsettings\x18\x0e \x01(\v2\x19.skerry.v1.SettingsReportR\bsettings\x1a:\n" +
+	"\bsettings\x18\x0e \x01(\v2\x19.skerry.v1.SettingsReportR\bsettings\x129\n" +
+	"\rmissing_chips\x18\x0f \x03(\v2\x14.skerry.v1.ChipGroupR\fmissingChips\x1a:\n" +
 	"\fWeightsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"w\n" +
@@ -487,12 +497,13 @@ var file_skerry_v1_runnerschedule_proto_depIdxs = []int32{
 	4, // 4: skerry.v1.SchedulingReport.weights:type_name -> skerry.v1.SchedulingReport.WeightsEntry
 	5, // 5: skerry.v1.SchedulingReport.default_timeout:type_name -> google.protobuf.Duration
 	6, // 6: skerry.v1.SchedulingReport.settings:type_name -> skerry.v1.SettingsReport
-	7, // 7: skerry.v1.ChipClaim.until:type_name -> google.protobuf.Timestamp
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	1, // 7: skerry.v1.SchedulingReport.missing_chips:type_name -> skerry.v1.ChipGroup
+	7, // 8: skerry.v1.ChipClaim.until:type_name -> google.protobuf.Timestamp
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerschedule_proto_init() }

@@ -792,7 +792,9 @@ type PrepareSkillsRequest struct {
 	Project string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
 	Trees   []string               `protobuf:"bytes,2,rep,name=trees,proto3" json:"trees,omitempty"`
 	// One for each tree. Without them, the call only looks for the directory.
-	Sources       []*PullSource `protobuf:"bytes,3,rep,name=sources,proto3" json:"sources,omitempty"`
+	Sources []*PullSource `protobuf:"bytes,3,rep,name=sources,proto3" json:"sources,omitempty"`
+	// If the runner has the directory, it packs that again for another runner to pull.
+	Lend          bool `protobuf:"varint,4,opt,name=lend,proto3" json:"lend,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -848,10 +850,20 @@ func (x *PrepareSkillsRequest) GetSources() []*PullSource {
 	return nil
 }
 
+func (x *PrepareSkillsRequest) GetLend() bool {
+	if x != nil {
+		return x.Lend
+	}
+	return false
+}
+
 type PrepareSkillsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The value for HeaderSkills. Empty if sources are needed.
-	Set           string `protobuf:"bytes,1,opt,name=set,proto3" json:"set,omitempty"`
+	Set string `protobuf:"bytes,1,opt,name=set,proto3" json:"set,omitempty"`
+	// With lend: the new archives, which have the same files as those of the request.
+	LentTrees     []string     `protobuf:"bytes,2,rep,name=lent_trees,json=lentTrees,proto3" json:"lent_trees,omitempty"`
+	Peer          *PeerAddress `protobuf:"bytes,3,opt,name=peer,proto3" json:"peer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -891,6 +903,20 @@ func (x *PrepareSkillsResponse) GetSet() string {
 		return x.Set
 	}
 	return ""
+}
+
+func (x *PrepareSkillsResponse) GetLentTrees() []string {
+	if x != nil {
+		return x.LentTrees
+	}
+	return nil
+}
+
+func (x *PrepareSkillsResponse) GetPeer() *PeerAddress {
+	if x != nil {
+		return x.Peer
+	}
+	return nil
 }
 
 var File_skerry_v1_skill_proto protoreflect.FileDescriptor
@@ -943,13 +969,17 @@ const file_skerry_v1_skill_proto_rawDesc = "" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\"R\n" +
 	"\x18ReadSkillPackageResponse\x126\n" +
-	"\acontent\x18\x01 \x01(\v2\x1c.skerry.v1.ReadSkillResponseR\acontent\"w\n" +
+	"\acontent\x18\x01 \x01(\v2\x1c.skerry.v1.ReadSkillResponseR\acontent\"\x8b\x01\n" +
 	"\x14PrepareSkillsRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x14\n" +
 	"\x05trees\x18\x02 \x03(\tR\x05trees\x12/\n" +
-	"\asources\x18\x03 \x03(\v2\x15.skerry.v1.PullSourceR\asources\")\n" +
+	"\asources\x18\x03 \x03(\v2\x15.skerry.v1.PullSourceR\asources\x12\x12\n" +
+	"\x04lend\x18\x04 \x01(\bR\x04lend\"t\n" +
 	"\x15PrepareSkillsResponse\x12\x10\n" +
-	"\x03set\x18\x01 \x01(\tR\x03set2\xc9\x03\n" +
+	"\x03set\x18\x01 \x01(\tR\x03set\x12\x1d\n" +
+	"\n" +
+	"lent_trees\x18\x02 \x03(\tR\tlentTrees\x12*\n" +
+	"\x04peer\x18\x03 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer2\xc9\x03\n" +
 	"\fSkillService\x12W\n" +
 	"\n" +
 	"DraftSkill\x12\x1c.skerry.v1.DraftSkillRequest\x1a\x1d.skerry.v1.DraftSkillResponse\"\f\xe2\x84\x1c\b\b\x01\x18\x02 \x038\x01\x12[\n" +
@@ -999,6 +1029,7 @@ var file_skerry_v1_skill_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),    // 16: google.protobuf.Timestamp
 	(*FileInfo)(nil),                 // 17: skerry.v1.FileInfo
 	(*PullSource)(nil),               // 18: skerry.v1.PullSource
+	(*PeerAddress)(nil),              // 19: skerry.v1.PeerAddress
 }
 var file_skerry_v1_skill_proto_depIdxs = []int32{
 	16, // 0: skerry.v1.Skill.created:type_name -> google.protobuf.Timestamp
@@ -1010,25 +1041,26 @@ var file_skerry_v1_skill_proto_depIdxs = []int32{
 	17, // 6: skerry.v1.ReadSkillResponse.files:type_name -> skerry.v1.FileInfo
 	9,  // 7: skerry.v1.ReadSkillPackageResponse.content:type_name -> skerry.v1.ReadSkillResponse
 	18, // 8: skerry.v1.PrepareSkillsRequest.sources:type_name -> skerry.v1.PullSource
-	2,  // 9: skerry.v1.SkillService.DraftSkill:input_type -> skerry.v1.DraftSkillRequest
-	4,  // 10: skerry.v1.SkillService.PublishSkill:input_type -> skerry.v1.PublishSkillRequest
-	6,  // 11: skerry.v1.SkillService.ListSkills:input_type -> skerry.v1.ListSkillsRequest
-	8,  // 12: skerry.v1.SkillService.ReadSkill:input_type -> skerry.v1.ReadSkillRequest
-	10, // 13: skerry.v1.SkillService.DeleteSkill:input_type -> skerry.v1.DeleteSkillRequest
-	12, // 14: skerry.v1.SkillControlService.ReadSkillPackage:input_type -> skerry.v1.ReadSkillPackageRequest
-	14, // 15: skerry.v1.SkillControlService.PrepareSkills:input_type -> skerry.v1.PrepareSkillsRequest
-	3,  // 16: skerry.v1.SkillService.DraftSkill:output_type -> skerry.v1.DraftSkillResponse
-	5,  // 17: skerry.v1.SkillService.PublishSkill:output_type -> skerry.v1.PublishSkillResponse
-	7,  // 18: skerry.v1.SkillService.ListSkills:output_type -> skerry.v1.ListSkillsResponse
-	9,  // 19: skerry.v1.SkillService.ReadSkill:output_type -> skerry.v1.ReadSkillResponse
-	11, // 20: skerry.v1.SkillService.DeleteSkill:output_type -> skerry.v1.DeleteSkillResponse
-	13, // 21: skerry.v1.SkillControlService.ReadSkillPackage:output_type -> skerry.v1.ReadSkillPackageResponse
-	15, // 22: skerry.v1.SkillControlService.PrepareSkills:output_type -> skerry.v1.PrepareSkillsResponse
-	16, // [16:23] is the sub-list for method output_type
-	9,  // [9:16] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	19, // 9: skerry.v1.PrepareSkillsResponse.peer:type_name -> skerry.v1.PeerAddress
+	2,  // 10: skerry.v1.SkillService.DraftSkill:input_type -> skerry.v1.DraftSkillRequest
+	4,  // 11: skerry.v1.SkillService.PublishSkill:input_type -> skerry.v1.PublishSkillRequest
+	6,  // 12: skerry.v1.SkillService.ListSkills:input_type -> skerry.v1.ListSkillsRequest
+	8,  // 13: skerry.v1.SkillService.ReadSkill:input_type -> skerry.v1.ReadSkillRequest
+	10, // 14: skerry.v1.SkillService.DeleteSkill:input_type -> skerry.v1.DeleteSkillRequest
+	12, // 15: skerry.v1.SkillControlService.ReadSkillPackage:input_type -> skerry.v1.ReadSkillPackageRequest
+	14, // 16: skerry.v1.SkillControlService.PrepareSkills:input_type -> skerry.v1.PrepareSkillsRequest
+	3,  // 17: skerry.v1.SkillService.DraftSkill:output_type -> skerry.v1.DraftSkillResponse
+	5,  // 18: skerry.v1.SkillService.PublishSkill:output_type -> skerry.v1.PublishSkillResponse
+	7,  // 19: skerry.v1.SkillService.ListSkills:output_type -> skerry.v1.ListSkillsResponse
+	9,  // 20: skerry.v1.SkillService.ReadSkill:output_type -> skerry.v1.ReadSkillResponse
+	11, // 21: skerry.v1.SkillService.DeleteSkill:output_type -> skerry.v1.DeleteSkillResponse
+	13, // 22: skerry.v1.SkillControlService.ReadSkillPackage:output_type -> skerry.v1.ReadSkillPackageResponse
+	15, // 23: skerry.v1.SkillControlService.PrepareSkills:output_type -> skerry.v1.PrepareSkillsResponse
+	17, // [17:24] is the sub-list for method output_type
+	10, // [10:17] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_skill_proto_init() }

@@ -38,7 +38,7 @@ func (d *Director) join(ctx context.Context, k key, s *skerryv1.Gang, m *skerryv
 			caller.Agent = proto.CloneOf(caller.Agent)
 			caller.Agent.Defaults = nil
 		}
-		return d.Router.JoinGang(auth.WithIdentity(ctx, caller), runner, m.GetExecutionId(), req)
+		return d.Router.JoinGang(auth.WithIdentity(ctx, caller), k.head, runner, m.GetExecutionId(), req)
 	}
 }
 

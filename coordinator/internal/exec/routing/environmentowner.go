@@ -25,6 +25,15 @@ type located struct {
 	absent bool
 }
 
+// selectedBy returns the runner's name that selects the workspace in which an agent uses the environment at a target.
+// Only its own environments belong to a visiting workspace. The others of a visited runner need a separate workspace, as without a visit.
+func (l located) selectedBy(agent string, used Target) string {
+	if l.owner.GetAgent() == agent {
+		return state.HomeOf(l.owner)
+	}
+	return used.Link.Name
+}
+
 // locate confirms the coordinator's records with the runner, because they can mislead in three ways:
 //   - An id is recorded only at the end of a move, so a new one says nothing about its owner.
 //   - A workspace counts as on its new runner before its environments have arrived.

@@ -86,9 +86,9 @@ func (c environmentRouter) environmentHome(ctx context.Context, id, origin strin
 }
 
 // movedFrom returns an agent's workspace that left a runner, unless the agent has
-// another one there.
+// another one there that is no visitor.
 func movedFrom(view state.Reader, agent, runner string) *raftlogv1.Workspace {
-	if view.WorkspaceOf(agent, runner) != nil || view.WorkspaceNamed(agent, runner) != nil {
+	if view.WorkspaceNamed(agent, runner) != nil {
 		return nil
 	}
 	if b := view.BranchOf(agent, runner); b != nil && !b.GetCopy() {
@@ -115,9 +115,9 @@ func (c environmentRouter) environmentRunner(ctx context.Context, id, named stri
 	if err != nil {
 		return "", err
 	}
-	at := homeName(c.Router.Store.Read(), auth.Caller(ctx).Subject, to.Workspace.GetRunner())
+	at := found.selectedBy(auth.Caller(ctx).Subject, to)
 	if named != "" && named != at {
-		return "", problem.Invalid(field, "leave the runner out, or use an environment of "+named, "the environment is on runner %q", at)
+		return "", problem.Invalid(field, "use an environment of "+named+", or neither name a runner nor join an execution", "the environment is on runner %q", at)
 	}
 	if ws := movedFrom(c.Router.Store.Read(), auth.Caller(ctx).Subject, at); ws != nil && named == "" {
 		return "", problem.Invalid(field, "ship the environment to "+state.HomeOf(ws)+", or name runner "+at+" to start a new, empty workspace there",

@@ -85,20 +85,11 @@ func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect
 // routeCreation finds the runner of a new environment, and replaces the name of its base with the id.
 func (c environmentRouter) routeCreation(ctx context.Context, req *skerryv1.CreateEnvironmentRequest) (Target, error) {
 	w := Request{runner: req.GetRunner(), field: "runner", executes: true}
-	base, err := c.usedEnvironmentID(ctx, "base", req.GetBase(), w)
-	if err != nil {
-		return Target{}, err
-	}
-	req.Base = base
-	if base != "" && w.runner == "" {
-		to, err := c.routeForUse(ctx, "base", base)
-		if problem.Of(err).GetReason() == problem.NotFound && req.GetIdempotencyKey() != "" {
-			to, err = c.routeByID(ctx, ids.Environment, "base", base) // a repeat finds its result, although the base is gone
-		}
-		if err != nil {
+	if req.GetBase() != "" {
+		var err error
+		if w.runner, err = c.resolveBase(ctx, req, w); err != nil {
 			return Target{}, err
 		}
-		w.runner = cmp.Or(to.Workspace.GetVisitHome(), to.Workspace.GetRunner())
 	}
 	to, err := c.Router.routeRunner(ctx, w)
 	if err != nil {
@@ -111,6 +102,51 @@ func (c environmentRouter) routeCreation(ctx context.Context, req *skerryv1.Crea
 		return c.starterBuilder(to)
 	}
 	return to, nil
+}
+
+// resolveBase replaces the name of a request's base with the id, and returns the runner that the request names or implies.
+// It leaves the gate again, because that runner's visitor may have to leave.
+func (c environmentRouter) resolveBase(ctx context.Context, req *skerryv1.CreateEnvironmentRequest, w Request) (runner string, err error) {
+	const field = "base"
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	id, err := c.usedEnvironmentID(ctx, field, req.GetBase(), w)
+	if err != nil {
+		return "", err
+	}
+	req.Base = id
+	if w.runner != "" {
+		return w.runner, c.checkNotOfVisited(ctx, field, id, w.runner)
+	}
+	found, err := c.locate(ctx, ids.Environment, field, id)
+	if err != nil {
+		return "", err
+	}
+	agent := auth.Caller(ctx).Subject
+	to, err := c.usedAt(ctx, found, field, id)
+	if err == nil {
+		return found.selectedBy(agent, to), nil
+	}
+	// A repeat finds its result in the caller's workspace there, although the base is gone.
+	ws := c.Router.Store.Read().WorkspaceOf(agent, found.Link.Name)
+	if ws != nil && req.GetIdempotencyKey() != "" && problem.Of(err).GetReason() == problem.NotFound {
+		return state.HomeOf(ws), nil
+	}
+	return "", err
+}
+
+// checkNotOfVisited returns an error for an environment that the caller's workspace of a runner can reach only because it is on a visit.
+func (c environmentRouter) checkNotOfVisited(ctx context.Context, field, id, home string) error {
+	agent := auth.Caller(ctx).Subject
+	ws := c.Router.Store.Read().WorkspaceNamed(agent, home)
+	if ws.GetVisitHome() == "" {
+		return nil
+	}
+	found, _ := c.locate(ctx, ids.Environment, field, id) // the runner refuses one that is gone, unless the call is a repeat
+	if found.Link != nil && !found.absent && found.selectedBy(agent, found.Target) == ws.GetRunner() {
+		return missingByID(ids.Environment, field)
+	}
+	return nil
 }
 
 // checkKept returns an error if a permanent runner is known to keep no environments. One that is created during a visit could not return to it.

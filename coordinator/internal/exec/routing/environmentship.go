@@ -5,6 +5,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -26,7 +27,7 @@ func (s *EnvironmentService) ShipEnvironment(ctx context.Context, req *connect.R
 	if m.EnvironmentId, err = s.Router.environments().environmentID(ctx, "environmentId", m.GetEnvironmentId()); err != nil {
 		return nil, err
 	}
-	source, err := s.Router.environments().routeByID(ctx, ids.Environment, "environmentId", m.GetEnvironmentId())
+	source, err := s.Router.environments().locate(ctx, ids.Environment, "environmentId", m.GetEnvironmentId())
 	if err != nil {
 		return nil, err
 	}
@@ -34,10 +35,10 @@ func (s *EnvironmentService) ShipEnvironment(ctx context.Context, req *connect.R
 	switch m.GetRunner() {
 	case "":
 		return nil, problem.Invalid("runner", "name the runner to ship it to", "is empty")
-	case from, source.Workspace.GetVisitHome():
+	case from, source.selectedBy(auth.Caller(ctx).Subject, source.Target):
 		return nil, problem.Invalid("runner", "name another runner; to copy it on the same runner, create an environment with this one as its base", "the environment is on runner %q already", m.GetRunner())
 	}
-	offer, err := Forward(ctx, source, &skerryv1.OfferEnvironmentRequest{EnvironmentId: m.GetEnvironmentId(), RevisionId: m.GetRevisionId()}, source.Link.Transfers.OfferEnvironment, Reads)
+	offer, err := Forward(ctx, source.Target, &skerryv1.OfferEnvironmentRequest{EnvironmentId: m.GetEnvironmentId(), RevisionId: m.GetRevisionId()}, source.Link.Transfers.OfferEnvironment, Reads)
 	if err != nil {
 		return nil, err
 	}

@@ -66,13 +66,14 @@ func nameCaller(ctx context.Context, h http.Header, options proto.Message) {
 	}
 }
 
-// JoinGang creates a rank with an id on a runner, where the caller needs no workspace.
-func (c *Router) JoinGang(ctx context.Context, runner, id string, join *skerryv1.JoinGangRequest) error {
+// JoinGang creates a rank with an id on a runner, where the caller needs no workspace. rankZero is the runner of rank 0.
+func (c *Router) JoinGang(ctx context.Context, rankZero, runner, id string, join *skerryv1.JoinGangRequest) error {
 	to, err := c.Reach(&raftlogv1.Workspace{Agent: auth.Caller(ctx).Subject, Runner: runner})
 	if err != nil {
 		return err
 	}
 	to.execution = id
+	to.skillsAt = rankZero
 	to.heldSkills = join.GetRequest().GetSkills()
 	var command any
 	switch r := join.GetRequest().GetRequest().(type) {

@@ -27,12 +27,7 @@ func (x runnerExecutor) holdInputs(ctx context.Context, l launch, to Target, nee
 		return err
 	}
 	req := SkillRequest{Project: home.project, Artifact: l.options().GetSkillsArtifact()}
-	if !resolvedByHome(need.GetSettings()) {
-		l.body.Skills = &skerryv1.HeldSkills{}
-		l.body.Skills.Skills, err = home.skills.Current(ctx, req)
-		return err
-	}
-	// The home unpacks them now, so that the command has them even if their runners are down at its start.
+	// The home unpacks them now, so that the command has them even if they are deleted or their runners are down at its start.
 	need.SkillSet, l.body.Skills, err = home.skills.Mount(ctx, home, req)
 	return err
 }

@@ -197,19 +197,30 @@ func (x runnerExecutor) start(ctx context.Context, l launch) (*started, error) {
 
 // route finds the workspace of a launch, and replaces the name of its environment with the id.
 func (x runnerExecutor) route(ctx context.Context, l launch) (_ Target, err error) {
-	env, field := l.environment(), l.prefix+"environmentId"
-	if *env != "" {
-		if *env, err = x.router.environments().usedEnvironmentID(ctx, field, *env, l.Request); err != nil {
+	if *l.environment() != "" {
+		if l.runner, err = x.resolveEnvironment(ctx, l); err != nil {
 			return Target{}, err
 		}
-		if l.runner, err = x.router.environments().environmentRunner(ctx, *env, l.runner); err != nil {
-			if l.body.GetJob() != nil {
-				err = moveField(err, field)
-			}
-			return Target{}, err
+		if !l.named {
+			l.field = l.prefix + "environmentId"
 		}
 	}
 	return x.router.routeRunner(ctx, l.Request)
+}
+
+// resolveEnvironment returns the runner of a launch that has an environment. It leaves the gate again, because that runner's visitor may have to leave.
+func (x runnerExecutor) resolveEnvironment(ctx context.Context, l launch) (runner string, err error) {
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	env, field := l.environment(), l.prefix+"environmentId"
+	if *env, err = x.router.environments().usedEnvironmentID(ctx, field, *env, l.Request); err != nil {
+		return "", err
+	}
+	runner, err = x.router.environments().environmentRunner(ctx, *env, l.runner)
+	if err != nil && l.body.GetJob() != nil {
+		err = moveField(err, field)
+	}
+	return runner, err
 }
 
 // send starts a launch on its workspace's runner.

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/internal/exec/defaults"
 	"skerry.internal/internal/api/action"
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -162,11 +163,13 @@ func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id strin
 		return err
 	}
 	to.execution = id
-	to.heldSkills = req.GetSkills()
+	// As rank 0, a runner of 0.7 would not pass them on, and the other ranks would get the current ones.
+	if l.nodes() < 2 || to.Link.Inventory().Scheduling.GetSettings() != nil {
+		to.heldSkills = req.GetSkills()
+	}
+	to.skillsAt = MadeOn(c.Store.Read(), ids.Execution, id) // a migration may have given the workspace another home since
 	to.terms = terms
 	to.ImageHome = imageHome(c.Links, to.Workspace, terms.GetSettings())
-	// A join, and a command that its home can never run, could not wait for the home's copy of a skill.
-	to.needsAllSkills = resolvedByHome(terms.GetSettings()) && l.options().GetJoin() == ""
 	if req.GetJob() != nil {
 		return l.sendHeldJob(ctx, to)
 	}

@@ -22,11 +22,17 @@ func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, pat
 	if err != nil {
 		return err
 	}
-	end, err := x.router.beginStart(&home, false)
-	if err != nil {
-		return err
+	needed := []Target{home}
+	if l.joins == to.Link.Name { // a join can run nowhere else
+		needed = append(needed, to)
 	}
-	end()
+	for _, at := range needed {
+		end, err := x.router.beginStart(&at, false)
+		if err != nil {
+			return err
+		}
+		end()
+	}
 	if WhyOnlyKnown(ctx) != "" {
 		return nil
 	}
@@ -108,7 +114,7 @@ func (l launch) checkAt(ctx context.Context, to Target) error {
 // checkJoinedEnvironment refuses a shared environment of the home to a command that joins an execution on a visit.
 func (x runnerExecutor) checkJoinedEnvironment(ctx context.Context, l launch, ws *raftlogv1.Workspace) error {
 	base, _, err := x.router.environments().baseOf(ctx, ws, *l.environment())
-	if err != nil || base == "" || base == l.joins {
+	if err != nil || base == "" {
 		return err
 	}
 	return problem.Invalid("options.environmentId", "omit it, or omit join to wait for the end of the visit",

@@ -44,8 +44,8 @@ type Target struct {
 	terms *skerryv1.HomeTerms
 	// heldSkills, when set, replace the current skills for what the call starts.
 	heldSkills *skerryv1.HeldSkills
-	// needsAllSkills makes the call fail if one of them is unavailable.
-	needsAllSkills bool
+	// skillsAt, when set, is the runner that has unpacked them.
+	skillsAt string
 	// defaulted names the options of a call with onlyKnown that come from the agent's defaults.
 	defaulted []string
 	// homeLimits are those of a visiting workspace, if they are known.

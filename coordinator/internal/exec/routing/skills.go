@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
@@ -13,9 +14,7 @@ import (
 
 // Skills supplies skills to runners.
 type Skills interface {
-	// Current returns the latest versions of what a request selects.
-	Current(ctx context.Context, req SkillRequest) ([]*skerryv1.HeldSkill, error)
-	// Mount prepares them on a runner. It returns the value of HeaderSkills, which is empty if there are none,
+	// Mount prepares what a request selects on a runner. It returns the value of HeaderSkills, which is empty if there are none,
 	// and what that set has. mounted is nil if the runner is too old for skills.
 	Mount(ctx context.Context, to Target, req SkillRequest) (set string, mounted *skerryv1.HeldSkills, err error)
 }
@@ -23,17 +22,11 @@ type Skills interface {
 // SkillRequest selects a project's published skills, or those in an artifact if one is named.
 type SkillRequest struct {
 	Project, Artifact string
-	// Held, if set, is an earlier result of Mount. It replaces the current versions.
+	// Held, if set, is an earlier result of Mount. It replaces the current versions, and none of it may be missing.
 	Held *skerryv1.HeldSkills
-	// NeedsAll makes a held skill that is unavailable an error.
-	NeedsAll bool
+	// Lender, if set, is a runner that may have unpacked the same skills. It supplies them if one has no other source.
+	Lender string
 }
-
-// MissingSkillError is the refusal of a command that needs a skill which its runner cannot get.
-type MissingSkillError struct{ Err error }
-
-func (e MissingSkillError) Error() string { return e.Err.Error() }
-func (e MissingSkillError) Unwrap() error { return e.Err }
 
 // mountSkills sets HeaderSkills for a command, and for a read below /skills.
 func (t Target) mountSkills(ctx context.Context, h http.Header, options proto.Message) error {
@@ -47,7 +40,8 @@ func (t Target) mountSkills(ctx context.Context, h http.Header, options proto.Me
 	if !needed || t.skills == nil {
 		return nil
 	}
-	set, mounted, err := t.skills.Mount(ctx, t, SkillRequest{Project: t.project, Artifact: artifact, Held: t.heldSkills, NeedsAll: t.needsAllSkills})
+	lender := cmp.Or(t.skillsAt, t.Workspace.GetVisitHome())
+	set, mounted, err := t.skills.Mount(ctx, t, SkillRequest{Project: t.project, Artifact: artifact, Held: t.heldSkills, Lender: lender})
 	if run, _ := options.(*skerryv1.RunOptions); run.GetNodes() > 1 && mounted != nil {
 		visit.WriteSkills(h, mounted)
 	}

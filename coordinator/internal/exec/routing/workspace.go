@@ -1,8 +1,8 @@
 package routing
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -169,7 +169,11 @@ func RestoreDetail(cause, remedy string) string { return cause + remedyMark + re
 
 func moving(ws *raftlogv1.Workspace) *problem.Error {
 	e := problem.New(connect.CodeUnavailable, problem.WorkspaceMoving, "repeat the call a little later; the restore waits for runners that are down",
-		"workspace %s is being restored on runner %q from the copy on runner %q", ws.GetId(), ws.GetRunner(), cmp.Or(ws.GetRestore().GetRunner(), ws.GetRunner())).Retry()
+		"workspace %s is being restored on runner %q", ws.GetId(), ws.GetRunner()).Retry()
+	// A handover's source is the old runner, whatever replica the record names.
+	if from := ws.GetRestore().GetRunner(); ws.GetHandover() == "" && from != "" && from != ws.GetRunner() {
+		e.Message += fmt.Sprintf(" from the copy on runner %q", from)
+	}
 	if cause, remedy, ok := strings.Cut(ws.GetHead().GetDetail(), remedyMark); ok {
 		e.Message, e.Remedy = e.Message+", but "+cause, remedy
 	}

@@ -43,6 +43,8 @@ type Migrator struct {
 	Images    imageCopier
 	// Holdings returns what only a runner had when it last reported, or nil.
 	Holdings func(runner string) *raftlogv1.Holdings
+	// NeedsHome reports whether a workspace has a waiting command that only its home could run.
+	NeedsHome func(*raftlogv1.Workspace) bool
 
 	mu   sync.Mutex
 	jobs map[string]*migration // by drain id
@@ -268,17 +270,32 @@ func (m *Migrator) moveWorkspace(ctx context.Context, from *raftlogv1.Runner, id
 			return err
 		}
 	}
+	if err := m.checkWaiting(from, ws, past); err != nil { // the gate would keep them from starting
+		return err
+	}
 	release, err := m.quiesce(ctx, l, ws, past && !from.GetDrain().GetLeaveRunning())
 	if err != nil {
 		return err
 	}
 	defer release()
+	if err := m.checkWaiting(from, ws, past); err != nil {
+		return err
+	}
 	view := m.Mover.Store.Read()
 	if view.Runner(from.GetName()).GetDrain().GetId() != from.GetDrain().GetId() || view.Workspace(id).GetEpoch() != ws.GetEpoch() {
 		return nil // the drain was ended or replaced, or an admin moved the workspace
 	}
 	_, _, err = m.Mover.ReassignWorkspace(ctx, id, to, false)
 	return err
+}
+
+// checkWaiting returns an error if a workspace has queued commands that could not follow it, and that the drain does not cancel yet.
+func (m *Migrator) checkWaiting(drained *raftlogv1.Runner, ws *raftlogv1.Workspace, past bool) error {
+	cancels := past && !drained.GetDrain().GetLeaveRunning()
+	if cancels || !m.NeedsHome(ws) {
+		return nil
+	}
+	return inUse("queued commands that only runner " + drained.GetName() + " can run")
 }
 
 // moveHome gives a visiting workspace another home than the drained runner, and interrupts nothing.
@@ -298,6 +315,9 @@ func (m *Migrator) moveHome(ctx context.Context, drained *raftlogv1.Runner, ws *
 
 // endVisit lets a workspace settle on the runner that it visits, if the drain allows that destination.
 func (m *Migrator) endVisit(ctx context.Context, drained *raftlogv1.Runner, ws *raftlogv1.Workspace, past bool) error {
+	if err := m.checkWaiting(drained, ws, past); err != nil {
+		return err
+	}
 	view, allowed := m.Mover.Store.Read(), m.tokensAllow(drained, ws.GetAgent())
 	settle := &raftlogv1.Command{Op: &raftlogv1.Command_ReassignWorkspace{ReassignWorkspace: &raftlogv1.ReassignWorkspace{
 		Workspace: ws.GetId(), Epoch: ws.GetEpoch(), To: ws.GetRunner(), Settle: true}}}
@@ -323,7 +343,8 @@ func (m *Migrator) endVisit(ctx context.Context, drained *raftlogv1.Runner, ws *
 func (m *Migrator) recall(ctx context.Context, drained *raftlogv1.Runner, ws *raftlogv1.Workspace, past bool) error {
 	l := m.Mover.Links.Get(ws.GetRunner())
 	if !past || l == nil {
-		return inUse("a visit to runner " + ws.GetRunner())
+		return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "wait for its commands to end, or cancel them",
+			"it is on a visit to runner %s", ws.GetRunner()).Retry()
 	}
 	if !drained.GetDrain().GetLeaveRunning() {
 		if err := m.cancelWork(ctx, l, ws); err != nil {

@@ -20,7 +20,6 @@ import (
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/base/pause"
-	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -141,9 +140,11 @@ func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
 		}
 		if end.Head = recordable(view, res.GetWorkspace()); view.Recovers() {
 			moved := slices.DeleteFunc(res.GetEnvironmentIds(), func(id string) bool { return len(id) > input.MaxDigest })
+			// A copy from the workspace's last epoch has had every recorded environment.
+			hadAll := end.GetHandedOver() || ws.GetRestore().GetEpoch()+1 == ws.GetEpoch()
 			// A runner without environments reports none, although they still exist.
-			if end.GetHandedOver() && slices.Contains(l.Inventory().Serves, skerryv1.PermissionEnvironments) {
-				moved = append(moved, deletedEnvironments(ws, moved)...)
+			if hadAll && slices.Contains(l.Inventory().Serves, skerryv1.PermissionEnvironments) {
+				moved = append(moved, deletedEnvironments(ws, view.BranchesOfWorkspace(id), moved)...)
 			}
 			end.EnvironmentIds = moved[:min(len(moved), maxEnvironmentIDs)]
 		}
@@ -159,18 +160,6 @@ func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
 		r.releaseFork(ctx, id, from.GetRunner())
 	}
 	return err
-}
-
-// deletedEnvironments returns the recorded environments that a handover has not moved, newest first. Their ids stay
-// recorded, because otherwise they would lead to the runner that made them, which may have an old copy.
-func deletedEnvironments(ws *raftlogv1.Workspace, moved []string) []string {
-	const most = 64
-	deleted := slices.DeleteFunc(slices.Sorted(slices.Values(ws.GetEnvironmentIds())), func(id string) bool {
-		_, err := ids.Parse(ids.Environment, id)
-		return err != nil || slices.Contains(moved, id)
-	})
-	slices.Reverse(deleted)
-	return deleted[:min(len(deleted), most)]
 }
 
 // adopt has the new runner restore the directory. A visit begins only if that loses nothing.

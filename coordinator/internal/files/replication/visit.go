@@ -81,7 +81,7 @@ func (m *Migrator) beginVisit(ctx context.Context, ws *raftlogv1.Workspace, to s
 		return err
 	}
 	if now.GetEpoch() != ws.GetEpoch() || now.GetRestore() != nil {
-		return inUse("another move")
+		return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "wait for that move", "it is already being moved").Retry()
 	}
 	if err := leftBehind(now); err != nil {
 		return err

@@ -20,12 +20,10 @@ var (
 		text("it is too old for visits")}
 	hasChips = Check{NPU,
 		func(h *Host, w *Work) bool { return h.mostChips(w.ChipKind) < w.NPU },
-		func(h *Host, w *Work) string {
-			return fmt.Sprintf("it has %d such chips, %d needed", h.mostChips(w.ChipKind), w.NPU)
-		}}
+		lackOfChips}
 	hasWorkload = Check{NPU,
 		func(h *Host, w *Work) bool { return w.Workload != "" && WorkloadOf(h.Scheduling, w.Workload) == nil },
-		func(_ *Host, w *Work) string { return fmt.Sprintf("it does not have workload %.64q", w.Workload) }}
+		lackOfWorkload}
 	hasPolicy = Check{Network, lacksPolicy, hasNetwork.explain}
 )
 
@@ -105,6 +103,50 @@ func (h *Host) mostChips(kind string) (most uint32) {
 	return most
 }
 
+// FitsAfterRepair reports whether a runner could run a command if it found the chips again that it had
+// before its restart, and if its invalid manifests were corrected.
+func FitsAfterRepair(h *Host, w *Work) bool {
+	suffices := func(missing *skerryv1.ChipGroup) bool {
+		count := missing.GetCount()
+		for _, g := range h.Scheduling.GetChips() {
+			if sameModel(g, missing) {
+				count += g.GetCount()
+			}
+		}
+		isKind := w.ChipKind == "" || missing.GetKind() == w.ChipKind
+		return isKind && count >= w.NPU
+	}
+	regainsChips := slices.ContainsFunc(h.Scheduling.GetMissingChips(), suffices)
+	lacksDriver := regainsChips && len(h.Scheduling.GetChips()) == 0 // it may then have read no manifest
+	chips := !hasChips.fails(h, w) || regainsChips
+	workload := !hasWorkload.fails(h, w) || lacksDriver || h.hasInvalidManifest()
+	return chips && workload && Command.Without(NPU).Fits(h, w)
+}
+
+func (h *Host) hasInvalidManifest() bool {
+	return h.Scheduling.GetSettings().GetContent()[visit.InvalidManifestKey] != ""
+}
+
+func lackOfChips(h *Host, w *Work) string {
+	text := fmt.Sprintf("it has %d such chips, %d needed", h.mostChips(w.ChipKind), w.NPU)
+	if len(h.Scheduling.GetMissingChips()) > 0 {
+		text += ", and has not found all its chips since its restart"
+	}
+	return text
+}
+
+func lackOfWorkload(h *Host, w *Work) string {
+	text := fmt.Sprintf("it does not have workload %.64q", w.Workload)
+	if h.hasInvalidManifest() {
+		text += ", and has an invalid manifest that an admin must correct or remove"
+	}
+	return text
+}
+
+func sameModel(a, b *skerryv1.ChipGroup) bool {
+	return a.GetKind() == b.GetKind() && a.GetModel() == b.GetModel()
+}
+
 // WorkloadOf finds a workload in a report, or returns nil.
 func WorkloadOf(r *skerryv1.SchedulingReport, id string) *skerryv1.WorkloadSize {
 	for _, w := range r.GetWorkloads() {
@@ -150,15 +192,12 @@ func otherLabel(h *Host, w *Work) string {
 
 // otherChips reports whether a command without a selector could get a model that its home does not have.
 func otherChips(h *Host, w *Work) bool {
-	own := w.Home.Scheduling.GetChips()
+	own := slices.Concat(w.Home.Scheduling.GetChips(), w.Home.Scheduling.GetMissingChips())
 	if w.NPU == 0 || len(w.Selector) > 0 || len(own) == 0 {
 		return false
 	}
 	return slices.ContainsFunc(h.Scheduling.GetChips(), func(there *skerryv1.ChipGroup) bool {
 		usable := w.ChipKind == "" || there.GetKind() == w.ChipKind
-		same := func(g *skerryv1.ChipGroup) bool {
-			return g.GetKind() == there.GetKind() && g.GetModel() == there.GetModel()
-		}
-		return usable && !slices.ContainsFunc(own, same)
+		return usable && !slices.ContainsFunc(own, func(g *skerryv1.ChipGroup) bool { return sameModel(g, there) })
 	})
 }

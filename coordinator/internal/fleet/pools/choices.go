@@ -40,10 +40,14 @@ type choices struct {
 	// later says that a runner which is out of service could run it. lacks is why the home could not.
 	later bool
 	lacks fit.Rejection
+	// awaitsHome says that this runner is the home, which is scanning its chips or needs a repair.
+	awaitsHome bool
 	// down is a runner that has its labels, but is not connected.
 	down string
 	// bound says why it cannot visit any runner, or is "".
 	bound string
+	// left is the runner to which it is bound, if that is no longer the home.
+	left string
 	// barred says that only one of the admin's settings, or a shared environment, keeps it from a runner that fits.
 	barred bool
 	// base is the name of that environment.
@@ -124,6 +128,9 @@ func (f *finder) lacksSpace(view state.Reader, ws *raftlogv1.Workspace, runner s
 func (c *choices) refusal(home string) error {
 	var e *problem.Error
 	switch {
+	case c.left != "":
+		return problem.New(connect.CodeFailedPrecondition, problem.NoRunner, "submit the command again, if it can do without runner "+c.left,
+			"the workspace has moved from runner %q to runner %q while the command waited, and it cannot follow: %s", c.left, home, c.bound)
 	case c.barred && c.lacks.Reason == fit.NPU && !c.few:
 		e = problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "ask an admin to change that setting, or to move the workspace to a runner with the chips",
 			"%s, the runner of the workspace: %s; it cannot run elsewhere: %s", home, c.lacks.Message, c.bound)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/base/statestore"
-	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -41,7 +40,7 @@ func (v *visitor) goHome(ctx context.Context, view state.Reader, l *visitLine) b
 	}
 	schedule := links.Schedule(view.Runner(ws.GetRunner()), there)
 	drains := schedule != "" && schedule != skerryv1.RunnerCordoned
-	wanted := s.recalls > 0 || routing.Migrating(view.Runner(home)) || drains || v.startsAtHome(view, l)
+	wanted := s.recalls > 0 || l.migrates || drains || v.startsAtHome(view, l)
 	lingers := time.Since(s.idleSince) < linger && !v.finder.placer.TestVisits.Return()
 	stillUseful := len(l.waiting) > 0 || lingers
 	if stillUseful && !wanted {

@@ -1,9 +1,6 @@
 package pools
 
 import (
-	"errors"
-	"slices"
-
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/exec/routing"
@@ -14,8 +11,6 @@ import (
 type runnerRefusal struct {
 	runner string
 	err    error
-	// connected is how many runners were connected.
-	connected int
 }
 
 // triesElsewhere notes a permanent runner's refusal, and reports whether another may be asked.
@@ -36,20 +31,9 @@ func (d *dispatcher) triesElsewhere(e *entry, ws *raftlogv1.Workspace, refusal e
 		e.misfits = map[string]bool{}
 	}
 	e.misfits[ws.GetRunner()] = true
-	e.refusals = append(e.refusals, runnerRefusal{ws.GetRunner(), refusal, d.finder.links.Count()})
+	e.refusals = append(e.refusals, runnerRefusal{ws.GetRunner(), refusal})
 	e.choices = nil
 	return true
-}
-
-// forgetOutages lets the runners that could not get a skill try again, once another runner has connected.
-func (e *entry) forgetOutages(connected int) {
-	e.refusals = slices.DeleteFunc(e.refusals, func(r runnerRefusal) bool {
-		if _, skill := errors.AsType[routing.MissingSkillError](r.err); !skill || connected <= r.connected {
-			return false
-		}
-		delete(e.misfits, r.runner)
-		return true
-	})
 }
 
 // finalRefusal returns the error of a command that no runner is left for: that of its home, or else the last. It may be nil.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/access/auth"
-	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/fit"
 	"skerry.internal/coordinator/internal/fleet/schedule"
 	"skerry.internal/coordinator/internal/fleet/scheduler"
@@ -21,7 +20,6 @@ import (
 func (v *visitor) choicesOf(ws *raftlogv1.Workspace, e *entry, life time.Duration) *choices {
 	if c := e.choices; c == nil || c.epoch != ws.GetEpoch() || time.Since(c.at) >= life {
 		view := v.store.Read()
-		e.forgetOutages(v.links.Count())
 		e.choices = v.finder.survey(auth.IdentityOf(view, view.Token(e.GetTokenId()), e.GetDelegated()), ws, e.Held, e.misfits, v.stays[ws.GetId()])
 	}
 	return e.choices
@@ -53,7 +51,7 @@ func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e 
 	case anchor != "":
 	case l.running || !mayMove:
 		anchor = "an earlier command needs its workspace"
-	case s.recalls > 0 || routing.Migrating(view.Runner(home)):
+	case s.recalls > 0 || l.migrates:
 		anchor = "its workspace is needed on " + home
 	}
 	if preferred := v.finder.placer.TestVisits.Runner(); anchor == "" && slices.Contains(eligible, preferred) {
@@ -77,6 +75,9 @@ func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e 
 		return false
 	} else {
 		e.obstacle = s.noRunner(eligible)
+		if c.awaitsHome && c.lacks.Reason == fit.NPU && v.links.Get(home) != nil {
+			e.obstacle.text += "; " + home + ": " + c.lacks.Message
+		}
 	}
 	isKeptFromOthers := anchor != "" && len(eligible) > len(here)
 	if c.bound != "" || isKeptFromOthers {

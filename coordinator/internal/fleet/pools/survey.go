@@ -18,7 +18,8 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 	work := f.workOf(caller, ws, h)
 	f.surveyHome(c, ws, h, work, misfits[state.HomeOf(ws)])
 	staysAtHome := c.home && c.bound != "" && h.GetNodes() < 2 && ws.GetVisitHome() == ""
-	if staysAtHome || onlyHomeAnswers(h, work) {
+	joinedHasEnded := joinsVisitor(h, work.Home.Name) && ws.GetRunner() != h.GetRunner() // the workspace's runner says so
+	if staysAtHome || joinedHasEnded || onlyHomeAnswers(h, work) {
 		return c
 	}
 	others := runnerSurvey{finder: f, choices: c, view: f.store.Read(), ws: ws, held: h, work: work, misfits: misfits, stay: s,
@@ -32,6 +33,8 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 		c.later = false
 		c.unlike = slices.Insert(c.unlike, 0, why)
 	}
+	c.awaitsHome = awaitsHome(c, ws, h, work)
+	c.later = c.later || c.awaitsHome
 	// A waiting command reports the first of these.
 	slices.SortStableFunc(c.unlike, func(a, b fit.Rejection) int {
 		return cmp.Compare(count(others.hasFreeChips[b.Runner]), count(others.hasFreeChips[a.Runner]))
@@ -41,6 +44,22 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 		c.few = c.home || !c.later
 	}
 	return c
+}
+
+// awaitsHome reports whether a command waits for chips or a workload that its home lacks only for now.
+// A new one waits only for the first scan, and only if the home would not get it and wait itself.
+func awaitsHome(c *choices, ws *raftlogv1.Workspace, h *skerryv1.Held, work *fit.Work) bool {
+	if h.GetId() != "" && work.Home.Scheduling == nil && work.Home.Name == state.HomeOf(ws) { // it is restarting, and so seems to lack everything
+		return true
+	}
+	if c.lacks.Reason != fit.NPU || work.Home.Name != state.HomeOf(ws) || h.GetJoins() || h.GetNodes() > 1 {
+		return false
+	}
+	scanning := work.Home.Scheduling.GetScanning()
+	if h.GetId() == "" {
+		return scanning && len(c.unlike) > 0
+	}
+	return scanning || fit.FitsAfterRepair(work.Home, work)
 }
 
 // runnerSurvey adds the runners besides the home to one command's choices.
@@ -64,7 +83,10 @@ type runnerSurvey struct {
 
 func (s *runnerSurvey) consider(host *fit.Host) {
 	c := s.choices
-	if host.Name == s.ws.GetRunner() && host.Schedule == skerryv1.RunnerCordoned { // its workspaces stay usable
+	// The workspaces of a cordoned runner stay usable. A join cannot wait for the end of a drain, which waits for the joined execution.
+	joinsInDrain := host.Schedule == skerryv1.RunnerDraining && s.held.GetJoins()
+	stillServes := host.Schedule == skerryv1.RunnerCordoned || joinsInDrain
+	if host.Name == s.ws.GetRunner() && stillServes {
 		host.Schedule = ""
 	}
 	able := fit.Command.Fits(host, s.work)
@@ -134,12 +156,15 @@ func (f *finder) surveyHome(c *choices, ws *raftlogv1.Workspace, h *skerryv1.Hel
 	}
 	c.lacks = fit.Command.Reject(present, work)
 	c.home = c.lacks.Reason == "" && !hasRefused && cmp.Or(h.GetRunner(), home) == home
+	if migrated && h.GetRunner() == work.Home.Name {
+		c.left = work.Home.Name
+	}
 	if hasRefused && c.lacks.Reason == "" {
 		c.lacks.Message = "it has refused it"
 	}
 	if c.home && migrated && present.Up && !likeHome.Fits(present, work) {
 		c.home = false
-		c.lacks.Message = "it has become that while the command waited"
+		c.lacks.Message = "the workspace has moved there while the command waited"
 		c.add(home, fit.Rejection{}, likeHome.Reject(present, work).Message)
 	}
 }

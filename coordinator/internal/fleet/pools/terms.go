@@ -45,10 +45,10 @@ func (f *finder) describe(ws *raftlogv1.Workspace, runner string) *fit.Host {
 	return &fit.Host{Runner: fit.Runner{Name: runner}}
 }
 
-// homeMayRun reports whether a command could run at its home. A home that has not reported all its chips counts as able.
+// homeMayRun reports whether a command could run at its home. A home that has not reported all its chips, or only needs a repair, counts as able.
 func homeMayRun(work *fit.Work) bool {
 	unknown := work.Home.Scheduling == nil || work.Home.Scheduling.GetScanning()
-	return unknown || fit.Command.Fits(work.Home, work)
+	return unknown || fit.FitsAfterRepair(work.Home, work)
 }
 
 // causesVisit reports whether a command asks for something for which its workspace may leave the home.

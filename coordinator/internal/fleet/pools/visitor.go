@@ -45,6 +45,8 @@ type visitLine struct {
 	running bool
 	// onlyRecordsLeft says that all such executions have ended, and that their records are being copied.
 	onlyRecordsLeft bool
+	// migrates is the result of awaitsMigration.
+	migrates bool
 }
 
 // round starts what is due, and reports whether any workspace waits or visits.
@@ -116,6 +118,9 @@ func (v *visitor) lines(ctx context.Context, view state.Reader) map[string]*visi
 		}
 	}
 	delete(lines, "") // a deleted workspace
+	for _, l := range lines {
+		l.migrates = v.awaitsMigration(view, l)
+	}
 	return lines
 }
 

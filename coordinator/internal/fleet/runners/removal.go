@@ -84,6 +84,9 @@ func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv
 	if visitors := countVisitors(view, name); visitors > 0 {
 		out.Losses = append(out.Losses, fmt.Sprintf("any changes that %d visiting workspaces had not copied home; these workspaces return to their homes automatically", visitors))
 	}
+	if leaving := len(routing.LeavingFrom(view, name)); leaving > 0 {
+		out.Losses = append(out.Losses, fmt.Sprintf("the latest changes of %d workspaces that were still moving from it; these continue from their other copies, if any", leaving))
+	}
 	if l := s.Links.Get(name); l != nil {
 		_ = l.Conn.Close()
 	}
@@ -96,7 +99,7 @@ func countVisitors(view state.Reader, runner string) (visitors int) {
 			visitors++
 		}
 	}
-	return visitors + len(routing.LeavingFrom(view, runner))
+	return visitors
 }
 
 func removalRefused(err error) error {

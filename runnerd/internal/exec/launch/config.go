@@ -24,6 +24,8 @@ type Config struct {
 	ToolProgram  func() string
 	ExecutionDir func(id string) string
 	Settings     func() Settings
+	// Content returns the digests of the settings that a visitor's home must share.
+	Content func() map[string]string
 	// Prefixes is called only during a launch, because prefixes need the engine.
 	Prefixes func() *environments.Prefixes
 	// BuildLimits has the CPUs and memory of a build step.

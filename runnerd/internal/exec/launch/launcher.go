@@ -94,6 +94,9 @@ func (l *Launcher) request(id string, w *workspace.Workspace, launch execution.L
 // Spec implements execution.Launcher.
 func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, launch execution.Launch) (spec supervisor.Spec, err error) {
 	r := l.request(id, w, launch)
+	if err := l.checkHomeTerms(launch.Visit); err != nil { // after the request has read the settings
+		return spec, err
+	}
 	if r.plan.ownSandbox {
 		spec, err = l.command(ctx, r)
 	}

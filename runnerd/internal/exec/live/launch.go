@@ -3,6 +3,7 @@ package live
 import (
 	"time"
 
+	"skerry.internal/internal/api/visit"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/sandboxnet"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -74,6 +75,15 @@ type Launch struct {
 	Attachments Attachments `json:"attachments,omitzero"`
 	// Settings, if set, replace the runner's. The workspace's home runner resolved them when it accepted the command.
 	Settings *Settings `json:"settings,omitempty"`
+	// Visit is set for a command of another runner's workspace.
+	Visit *Visit `json:"visit,omitempty"`
+}
+
+// Visit is what a visited runner has checked when it accepted a command, and checks again at its start.
+type Visit struct {
+	// Terms is a HomeTerms message, encoded by visit.Encode.
+	Terms   string        `json:"terms"`
+	Command visit.Command `json:"command"`
 }
 
 // Settings are a runner's defaults and limits for one command. A limit of 0 means unlimited.

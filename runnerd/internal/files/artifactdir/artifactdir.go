@@ -21,6 +21,10 @@ import (
 	"skerry.internal/runnerd/workspace"
 )
 
+// ContentName is the entry of a version's tree that has its file or directory. It is the name of the
+// first mapping of a transfer, so that a version is copied as transfers are.
+const ContentName = "0"
+
 // ListingName is the entry of a version's tree that lists its files, as text.
 const ListingName = "listing"
 

@@ -68,6 +68,41 @@ func (c Cache) Build(set string, n int, archive func(i int) ([]skillpack.File, e
 	return os.Rename(dir, filepath.Join(string(c), set))
 }
 
+// Read passes the files of each skill in a set to yield. It must not overlap with Trim.
+func (c Cache) Read(set string, yield func([]skillpack.File) error) error {
+	root := os.DirFS(filepath.Join(string(c), set))
+	skills, err := fs.ReadDir(root, ".")
+	if err != nil {
+		return err
+	}
+	for _, skill := range skills {
+		files, err := readSkill(root, skill.Name())
+		if err != nil {
+			return err
+		}
+		if err := yield(files); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func readSkill(set fs.FS, skill string) (files []skillpack.File, err error) {
+	err = fs.WalkDir(set, skill, func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		info, err := d.Info()
+		if err != nil {
+			return err
+		}
+		data, err := fs.ReadFile(set, name)
+		files = append(files, skillpack.File{Path: name, Data: data, Executable: info.Mode()&0o111 != 0})
+		return err
+	})
+	return files, err
+}
+
 // seal opens directories to sandbox users, whatever the umask, and syncs the tree.
 func seal(dir string) error {
 	root, err := os.Open(dir)
