@@ -108,7 +108,7 @@ lint: bin/tools/golangci-lint ## Check style, import rules and common mistakes
 # run concurrently than there are CPUs.
 TEST_JOBS ?= $(shell echo $$(($$(nproc) + 3)))
 TEST_PARALLEL ?= 3
-# For each package. A wait that fails takes a quarter of what is left of it.
+# For each package, or each part of a large one. A wait that fails takes a quarter of what is left of it.
 TEST_TIMEOUT ?= $(if $(RUN),20m,45m)
 # As root, a missing prerequisite fails a test, and each package gets its own namespaces.
 # An ordinary user's test skips.

@@ -20,6 +20,8 @@ type job struct {
 	condition string
 	// hits is the file for the marks of instrumented programs, or empty.
 	hits string
+	// part counts from 1 among the jobs into which split has divided one. It is 0 in an undivided job.
+	part int
 
 	binary binary // set by prepare
 }
@@ -42,11 +44,56 @@ func jobsOf(tests []*testCase, race bool, known *coverage) (jobs []*job) {
 	return jobs
 }
 
+// partCost limits the estimated cost of a job with several tests. The estimate assumes that tests overlap.
+// Tests that run in sequence, beside other jobs on a slow machine, take many times as long, and must
+// still end well before the timeout, because their waits get shorter as it approaches.
+const partCost = time.Minute
+
+// split divides the jobs that cost more than partCost. Each part has its own process and timeout,
+// so a package's number of tests does not decide whether they finish. The longest jobs come first.
+func split(jobs []*job, known *coverage) (all []*job) {
+	for _, whole := range jobs {
+		var parts []*job
+		var spent time.Duration
+		for _, t := range whole.tests {
+			cost := whole.cost(t, known)
+			if len(parts) == 0 || spent+cost > partCost {
+				part := *whole
+				part.tests = nil
+				part.part = len(parts) + 1
+				parts = append(parts, &part)
+				spent = 0
+			}
+			last := parts[len(parts)-1]
+			last.tests = append(last.tests, t)
+			spent += cost
+		}
+		if len(parts) == 1 {
+			parts[0] = whole
+		}
+		all = append(all, parts...)
+	}
+	sortByCost(all, known)
+	return all
+}
+
+// cost estimates how much a test lengthens the job.
+func (j *job) cost(t *testCase, known *coverage) time.Duration {
+	cost := known.cost(t)
+	if j.race {
+		cost *= raceFactor
+	}
+	if j.condition != "" {
+		cost += conditionCost
+	}
+	return cost
+}
+
 func sortByCost(jobs []*job, known *coverage) {
 	costs := map[*job]time.Duration{}
 	for _, j := range jobs {
 		for _, t := range j.tests {
-			costs[j] += known.cost(t)
+			costs[j] += j.cost(t, known)
 		}
 	}
 	slices.SortStableFunc(jobs, func(a, b *job) int { return cmp.Compare(costs[b], costs[a]) })
@@ -67,6 +114,9 @@ func (j *job) title() string {
 	}
 	if j.condition != "" {
 		title += " (" + j.condition + ")"
+	}
+	if j.part > 0 {
+		title += fmt.Sprintf(" (part %d)", j.part)
 	}
 	return title
 }

@@ -115,6 +115,10 @@ func (o options) prepareTests(tests []*testCase, known *coverage) (*batch, error
 	if err != nil {
 		return nil, err
 	}
+	// The tests of a long suite have no recorded cost, and its target sets their timeout.
+	if o.tags == "" {
+		jobs = split(jobs, known)
+	}
 	return o.prepare(jobs, tallies...)
 }
 

@@ -193,6 +193,5 @@ func (p *plan) jobs() (jobs []*job, tallies []*tally) {
 		jobs = append(jobs, more...)
 		tallies = append(tallies, counts)
 	}
-	sortByCost(jobs, p.known)
-	return jobs, tallies
+	return split(jobs, p.known), tallies
 }
