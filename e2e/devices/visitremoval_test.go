@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -141,15 +142,14 @@ func TestARunnerWithAVisitsOnlyResultsIsNotRemoved(t *testing.T) {
 //skerry:test slow
 func TestTheSourceOfAnUnfinishedMoveIsNotRemoved(t *testing.T) {
 	s := newSite(t, "", chips(0, ""), chips(0, ""))
+	s.KeepSuspendedRunners()
 	ann := s.agentOn("ann", "r1")
 	id := s.workspace(ann).Id
 	// With a current replica, the move begins without a call to r2.
 	devtest.Succeed(t, ann.Workspaces.SetReplication, &skerryv1.SetReplicationRequest{Workspace: id, Policy: skerryv1.ReplicateOnCommit})
 	s.Replicated(ann, id)
 	target := s.Nodes["r2"].Cmd.Process // a condition may have restarted it before any earlier call
-	if err := target.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	waittest.Freeze(t, target.Pid)
 	defer func() { _ = target.Signal(syscall.SIGCONT) }()
 	moved := make(chan error, 1)
 	go func() {

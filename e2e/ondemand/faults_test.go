@@ -13,6 +13,7 @@ import (
 func TestI1StuckReadsDoNotKeepASandboxAlive(t *testing.T) {
 	t.Parallel()
 	withEachUser(t, "images: {retry_for: 1h}", func(t *testing.T, s *site) {
+		s.KeepSuspendedRunners()
 		x, deleted := s.startCold(borrower), s.startOn(borrower)
 		checkEnds(s, x, 0, false, deleted.Halt)
 		s.revive(lender)

@@ -19,6 +19,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -73,9 +74,7 @@ func (s crowdedSite) hangReads(t *testing.T) {
 	x, second := s.startCold(borrower), s.startCold(borrower)
 	s.wantBobServed(t)
 	before, source := s.descriptors(t), s.Nodes[lender].Cmd.Process
-	if err := source.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	waittest.Freeze(t, source.Pid)
 	x.Prints(startReaders+"for round in $(seq 10); do readers 60; kill -9 $(jobs -p); wait; done 2>/dev/null; echo killed", "killed\n")
 	s.wantBobServed(t)
 	s.Eventually("the killed readers hold nothing", func() bool { return s.descriptors(t) < before+25 })

@@ -15,7 +15,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// holdLender lets reads wait until the result is called. The lender still counts as connected, so sandboxes can start.
+// holdLender lets reads wait until the result is called. After KeepSuspendedRunners, sandboxes can still start.
 func (s *site) holdLender() (release func()) {
 	pid := s.Nodes[lender].Cmd.Process.Pid
 	waittest.Freeze(s.T, pid)
@@ -39,6 +39,7 @@ func (s *site) wantLateTimeout(id string) {
 func TestI12AWaitOnlyAnnotatesAResult(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, coldtest.OneID, "")
+	s.KeepSuspendedRunners()
 	x := s.startCold(borrower)
 	defer s.holdLender()()
 	for n, c := range []struct {
@@ -61,6 +62,7 @@ func TestI12AWaitOnlyAnnotatesAResult(t *testing.T) {
 func TestI12TheStopOfAServiceIsNoDeadline(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, coldtest.OneID, "")
+	s.KeepSuspendedRunners()
 	s.startCold(borrower)
 	start := func(script, signal string) devtest.Machine {
 		spec := &skerryv1.InstanceSpec{Image: s.image, Main: &skerryv1.MainProcess{Cmd: []string{"sh", "-c", script}, StopSignal: signal}}

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -31,9 +32,7 @@ func TestI6PartitionedRunnerCannotCommitAfterTheMove(t *testing.T) {
 	second := m.Start(t, "echo started > second; sleep 300", &skerryv1.RunOptions{Runner: "node1"})
 	a.Eventually("the first runs", func() bool { return m.Log(t, first.Id, "") == "up\n" })
 	node1 := a.Nodes["node1"].Cmd.Process
-	if err := node1.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	waittest.Freeze(t, node1.Pid)
 	defer func() { _ = node1.Signal(syscall.SIGCONT) }()
 	a.Eventually("node1 is down", func() bool {
 		list, err := a.CA.Runners.ListRunners(t.Context(), connect.NewRequest(&skerryv1.ListRunnersRequest{}))

@@ -62,6 +62,7 @@ func TestForkCopiesFilesAndEnvironments(t *testing.T) {
 func TestI2ForkReturnsBeforeItsCopyAndSurvivesACrash(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one", "two")
+	a.KeepSuspendedRunners()
 	ada, token := a.Agent("ada")
 	(&devtest.Mover{Client: ada}).On(t, "one", "head -c 33M /dev/urandom > model; sha256sum model > sum")
 	waittest.Freeze(t, a.Nodes["two"].Cmd.Process.Pid)

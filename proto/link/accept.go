@@ -73,7 +73,7 @@ func NewClientConn(ctx context.Context, conn net.Conn) (*ClientConn, error) {
 	watched := asWatched(conn)
 	transport := &http.Transport{
 		Protocols:          h2c(),
-		HTTP2:              http2Config(),
+		HTTP2:              clientConfig(),
 		DisableCompression: true,
 		DialContext:        func(context.Context, string, string) (net.Conn, error) { return watched, nil },
 	}
