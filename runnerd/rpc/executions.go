@@ -59,7 +59,7 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 		if checksOnlyOptions(req.Header(), o.GetIdempotencyKey()) {
 			return nil, s.checkOptions(ctx, req.Header(), o, &l, command)
 		}
-		if w, err = workspaceOf(ctx, s.workspaces, req.Header()); err != nil {
+		if w, err = workspaceForLaunch(ctx, s.workspaces, req.Header(), o.GetIdempotencyKey()); err != nil {
 			return nil, err
 		}
 	}

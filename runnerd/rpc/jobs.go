@@ -53,7 +53,7 @@ func (s npuCalls) submitJob(ctx context.Context, req *connect.Request[skerryv1.S
 	if checksOnlyOptions(req.Header(), m.IdempotencyKey) {
 		return nil, s.checkOptions(ctx, req.Header(), m)
 	}
-	w, err := workspaceOf(ctx, s.workspaces, req.Header())
+	w, err := workspaceForLaunch(ctx, s.workspaces, req.Header(), m.IdempotencyKey)
 	if err != nil {
 		return nil, err
 	}

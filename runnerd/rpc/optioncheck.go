@@ -8,7 +8,22 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/workspace"
 )
+
+// workspaceForLaunch is workspaceOf for a command or a job. If the call only checks one that will wait
+// in the leader's queue, it also refuses a workspace that needs repair, as a submission does.
+func workspaceForLaunch(ctx context.Context, all *workspace.Manager, h http.Header, key string) (*workspace.Workspace, error) {
+	w, err := workspaceOf(ctx, all, h)
+	onlyChecks := h.Get(skerryv1.HeaderOnlyKnown) != "" && key == ""
+	if err != nil || !onlyChecks || w.Writable() == nil {
+		return w, err
+	}
+	if err := w.Admit(ctx); problem.Of(err).GetReason() == problem.WorkspaceNeedsRepair {
+		return nil, err
+	}
+	return w, nil
+}
 
 // checksOnlyOptions reports whether a call starts nothing, and has neither a key nor a workspace.
 // The coordinator so asks a home whether it would accept a command whose workspace is on a visit.

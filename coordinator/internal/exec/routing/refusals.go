@@ -45,7 +45,13 @@ func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, pat
 			to.terms = &skerryv1.HomeTerms{Runner: to.Link.Name, Settings: path.CheckWith}
 		}
 		refusal := x.check(ctx, l, to)
-		if refusal == nil || !path.MayReturn || FollowsWorkspace(refusal) || needsRepair(to.Workspace, refusal) {
+		if refusal == nil || !path.MayReturn || FollowsWorkspace(refusal) || needsRepair(refusal) {
+			return refusal
+		}
+	}
+	if to.Workspace.GetVisitHome() != "" && to.Workspace.GetRestore() == nil { // on a full disk, the check above is left out or fails for another reason
+		to.OnlyChecks = true
+		if refusal := l.checkAt(ctx, to); needsRepair(refusal) {
 			return refusal
 		}
 	}
@@ -60,9 +66,9 @@ func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, pat
 	return refusal
 }
 
-// needsRepair reports whether a workspace has files that cannot be committed. It cannot return until they are.
-func needsRepair(ws *raftlogv1.Workspace, refusal error) bool {
-	return problem.Of(refusal).GetReason() == problem.WorkspaceNeedsRepair || ws.GetHead().GetState() == skerryv1.WorkspaceNeedsRepair
+// needsRepair reports whether a refusal is for files that cannot be committed. A visitor cannot return until they are.
+func needsRepair(refusal error) bool {
+	return problem.Of(refusal).GetReason() == problem.WorkspaceNeedsRepair
 }
 
 // HomePullError is the failure of the pull that a home makes for a visiting command.
