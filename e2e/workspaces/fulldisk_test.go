@@ -27,6 +27,7 @@ func TestI11MappedWriteOnTmpfsIsCommitted(t *testing.T) {
 	}
 }
 
+//skerry:test exempt=away: it expects the workspace in the storage report of its home, to which a visitor cannot return once that disk is short
 func TestI10HistoryStopsOnlyItsAgent(t *testing.T) {
 	t.Parallel()
 	const rewrite = "head -c 50M /dev/urandom > f"
